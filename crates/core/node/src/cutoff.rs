@@ -1,7 +1,8 @@
-//! Handles that never see a state behind a chosen point. It may not know what marks that point.
+//! Cutoffs, which freeze a handle's view just before the state meets a condition.
 //!
-//! Invariant: **a handle from `Handle::until` shows no state that meets its condition, and no later one.** The core thread tests the
-//! conditions before it publishes a state. So a front end reads no tables that are half replaced, however late its tasks stop.
+//! Invariant: **a handle from `Handle::until` shows no state that meets its condition, and no later one.** The event
+//! loop tests the conditions before it publishes a state. So while an import replaces a protocol's tables, its front
+//! end reads no half-replaced data, however late its tasks stop.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
@@ -11,7 +12,7 @@ use tokio::sync::Notify;
 
 use crate::View;
 
-/// The end of what some handles see.
+/// One condition, shared by a handle and its clones.
 pub(crate) struct Cutoff {
     condition: Box<dyn Fn(&State) -> bool + Send + Sync>,
     /// The last view before the condition was met.

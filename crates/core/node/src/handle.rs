@@ -1,5 +1,6 @@
-//! Handle of the member: a front end submits requests and reads the state through it, from any task. It may not know what the core
-//! thread does with a request, only how to post one and await its answer.
+//! The member's interface for front ends (the servers of the protocols): they submit requests and read the state.
+//!
+//! Only this file sets the fields of a [`Handle`]. Other modules add methods for their own part of [`Shared`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,16 +32,16 @@ use crate::{
 use member::join::{JoinAnswer, JoinRequest};
 use member::{Answer, Archived, Event, Histogram, Remaining, RequestTag, StreamId};
 
-/// The answer to a request that was decided (a protocol's refusal is an answer too).
+/// The reply to a request that the leader has evaluated. It may hold an error of the protocol.
 #[derive(Clone)]
 pub struct Reply {
-    /// What the protocol encoded.
+    /// The reply in the protocol's encoding.
     pub bytes: Bytes,
     /// A state in which the request's entry is applied.
     pub view: Arc<View>,
 }
 
-/// A change of the membership that is certain.
+/// A committed change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
     /// The member that the change is about.
@@ -56,7 +57,7 @@ pub struct Renewed {
     pub ttl_milliseconds: u64,
 }
 
-/// What all tasks and the core thread share.
+/// The parts that the handles share with the shell. Each part synchronizes itself.
 pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) view: ArcSwap<View>,
@@ -111,7 +112,7 @@ impl Shared {
             reach: Mutex::default(),
             diary,
             next_tag: AtomicU64::new(1),
-            // Leaders remember streams that ended badly for a while, beyond the restart of a member.
+            // Start at a random ID, because a leader remembers failed streams across a restart of this member.
             next_stream: AtomicU64::new(crate::random() >> 1 | 1),
         })
     }
@@ -122,7 +123,7 @@ impl Shared {
     pub(crate) fn publish_status(&self, status: Status) {
         let status = Arc::new(status);
         self.leadership.send_if_modified(|shown| {
-            // Under this lock, so that no reader of both channels sees a lost leader again.
+            // Update both channels under this lock, so that a reader of both never goes back to an older leader.
             self.status.send_replace(Arc::clone(&status));
             let old = std::mem::replace(shown, status);
             let mut members = old.members.iter().zip(&shown.members);
@@ -139,7 +140,7 @@ impl Shared {
     }
 }
 
-/// The door to the member. Cheap to clone; every front end and every connection has one.
+/// Access to the member from any task. It is cheap to clone, and every front end and connection has one.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
@@ -151,13 +152,13 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Turns one bit of the member's state, for a trial of what notices it. Debug builds only.
+    /// Flips one bit of the member's state, to test the detection of divergence. Debug builds only.
     #[cfg(debug_assertions)]
     pub fn damage(&self) {
         self.shared.inbox.post(Event::Damage(state::Damage::Divergence));
     }
 
-    /// The same as failing memory would do it: no hash knows of it. Debug builds only.
+    /// Flips one bit without updating the running hash, as faulty RAM would. Debug builds only.
     #[cfg(debug_assertions)]
     pub fn corrupt_silently(&self) {
         self.shared.inbox.post(Event::Damage(state::Damage::Decay));
@@ -168,7 +169,8 @@ impl Handle {
         Handle { shared, share, cutoff: None, meter: None }
     }
 
-    /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of the others.
+    /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of
+    /// the others.
     #[must_use]
     pub fn connection(&self, protocol: ProtocolId) -> Handle {
         Handle {
@@ -179,7 +181,8 @@ impl Handle {
         }
     }
 
-    /// The handle of a client's connection: as [`Handle::connection`], and its slow requests are listed with this client.
+    /// The handle of a client's connection: as [`Handle::connection`], and its slow requests are listed with this
+    /// client.
     #[must_use]
     pub fn client(&self, protocol: ProtocolId, meter: &Arc<Meter>) -> Handle {
         self.track(protocol, meter);
@@ -194,10 +197,10 @@ impl Handle {
         self.meter.as_ref()
     }
 
-    /// A handle for the time until the state meets a condition. From then on its view stays the last one before, and its requests
-    /// fail as on a member that stops. The core thread tests the condition in each turn, so it must be cheap.
+    /// Returns a handle that works until the state meets `condition`. Then it keeps the last earlier view, and its
+    /// requests fail as on a stopping member. The event loop tests each new state, so the condition must be cheap.
     ///
-    /// `None`: the state meets the condition already.
+    /// Returns `None` if the state meets the condition already.
     #[must_use]
     pub fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) -> Option<Handle> {
         let cutoff = self.shared.cutoffs.add(&self.shared.view, condition)?;
@@ -235,18 +238,18 @@ impl Handle {
         &self.shared.memory
     }
 
-    /// Whether this member leads, and a majority has confirmed that within `timing.election_max`. It goes by the caller's clock, so
-    /// it becomes false while the core thread stands still.
+    /// Whether this member leads, and a majority has confirmed that within `timing.election_max`. The call reads the
+    /// clock, so the result becomes false even if the event loop stalls.
     #[must_use]
     pub fn is_confirmed_leader(&self) -> bool {
         self.shared.started.elapsed().as_nanos() < self.shared.confirmed_until.load(Ordering::Acquire).into()
     }
 
-    /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`]. After a start it is
-    /// older than what clients have seen, until [`Handle::has_caught_up`].
+    /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`]. After a
+    /// start it may be older than a state that clients have seen, until [`Handle::has_caught_up`].
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        // In this order: a cutoff is reached before the view behind it is published.
+        // Load the view first: a cutoff is set before the view that meets its condition is published.
         let newest = self.shared.view.load_full();
         last_view(self.cutoff.as_ref()).map_or(newest, Arc::clone)
     }
@@ -282,14 +285,14 @@ impl Handle {
         pending
     }
 
-    /// A request was refused at the door: those of its stream that come after it must not overtake it.
+    /// Fails the rest of a stream after one of its requests was refused, so that no later request overtakes that one.
     fn break_off(&self, stream: StreamId) {
         if stream != StreamId::NONE {
             self.shared.inbox.post(Event::Break { stream });
         }
     }
 
-    /// A point in the log not older than this call, applied here: what a linearizable read reads.
+    /// Resolves to a view with all writes that were committed before this call, for a linearizable read.
     pub fn barrier(&self) -> Pending<Arc<View>> {
         self.read(|_, view| view)
     }
@@ -318,17 +321,16 @@ impl Handle {
         )
     }
 
-    /// Who belongs to the ensemble, not older than this call. What this member knows without asking the leader is
-    /// [`View::members`].
+    /// A linearizable read of the membership. [`View::members`] has the local, possibly stale one.
     pub fn members(&self) -> Pending<Arc<Members>> {
         self.read(|_, view| view.members.clone())
     }
 
-    /// Changes who belongs to the ensemble; the leader decides, wherever it is. Resolves once the change is certain
-    /// and applied here. A change of voters may still be finishing by itself then.
+    /// Changes the membership through the leader. Resolves once the change is committed and applied here. A change of
+    /// voters may still be in its joint configuration then.
     ///
     /// # Errors
-    /// The outer error is the member's own, as for [`Handle::submit`]; the inner one is the leader's refusal.
+    /// The outer error is as for [`Handle::submit`]. The inner error is the leader's refusal.
     pub fn change_members(&self, change: MembershipChange) -> Pending<Result<Changed, Refused>> {
         self.post(
             0,
@@ -359,12 +361,12 @@ impl Handle {
         })
     }
 
-    /// Reports the outcome of that request, for the log and the status.
+    /// Reports the outcome of [`Handle::join_request`], for the log and the status.
     pub fn join_answered(&self, reason: String) {
         self.shared.inbox.post(Event::JoinAnswered { reason });
     }
 
-    /// Ends an upgrade: the members use what all of them understand by now, and none can go back to an older version.
+    /// Finishes an upgrade: enables the formats that all members support. No member can be downgraded afterwards.
     ///
     /// # Errors
     /// As [`Handle::change_members`].
@@ -380,7 +382,7 @@ impl Handle {
         )
     }
 
-    /// Hands leadership over, to a member or to whoever is best placed; resolves with whoever leads then.
+    /// Transfers the leadership to `to`, or to the best candidate. Resolves to the new leader.
     ///
     /// # Errors
     /// As [`Handle::change_members`].
@@ -396,12 +398,12 @@ impl Handle {
         )
     }
 
-    /// Tells the member how its continuous backup gets on.
+    /// Reports the progress of the continuous backup to the member.
     pub fn archived(&self, archived: Archived) {
         self.shared.inbox.post(Event::Archived(archived));
     }
 
-    /// Notes a sign of life of a lease's owner. Costs nothing now; the leader hears of it within a heartbeat.
+    /// Records a lease's keepalive without waiting. It is passed to the leader within one heartbeat interval.
     pub fn touch(&self, lease: LeaseId) {
         self.shared.inbox.touch(lease);
     }
@@ -412,14 +414,15 @@ impl Handle {
         self.shared.status.borrow().clone()
     }
 
-    /// The member's status, and every change of it. While a value is borrowed, [`Handle::leadership_changes`] must not be read.
+    /// The member's status, and every change of it. While a value is borrowed, [`Handle::leadership_changes`] must not
+    /// be read.
     #[must_use]
     pub fn status_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.shared.status.subscribe()
     }
 
-    /// The member's status. Receivers wake only for a new role, term or leader, or when members, their connections or their client
-    /// addresses change. [`Handle::status_changes`] wakes ten times a second.
+    /// The member's status. Receivers wake only for a new role, term or leader, or when members, their connections or
+    /// their client addresses change. [`Handle::status_changes`] wakes ten times a second.
     #[must_use]
     pub fn leadership_changes(&self) -> watch::Receiver<Arc<Status>> {
         self.shared.leadership.subscribe()
@@ -434,24 +437,24 @@ impl Handle {
         tokio::task::spawn_blocking(move || shared.diary.read()).await.map_err(io::Error::other)?
     }
 
-    /// A new ordered stream of requests, to be given back with [`Handle::forget`].
+    /// A new ordered stream of requests. The caller releases it with [`Handle::forget`].
     #[must_use]
     pub fn stream(&self) -> StreamId {
         StreamId(self.shared.next_stream.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The stream is over; nothing of it is remembered.
+    /// Releases the state of a finished stream.
     pub fn forget(&self, stream: StreamId) {
         self.shared.inbox.post(Event::Forget { stream });
     }
 
-    /// A box for the changes that one connection or one watch stream is interested in.
+    /// A new mailbox for the watches of one connection or watch stream.
     #[must_use]
     pub fn mailbox(&self) -> Mailbox {
         self.shared.hub.mailbox().until(self.cutoff.clone())
     }
 
-    /// Changes of this table that were handed out to mailboxes and not taken yet.
+    /// The number of unread changes in the mailboxes that watch this table.
     #[must_use]
     pub fn changes_waiting(&self, table: TableId) -> usize {
         self.shared.hub.waiting(table)
@@ -463,13 +466,13 @@ impl Handle {
         self.shared.timings.log_writes.read()
     }
 
-    /// How long turns of the core took: deciding, applying and publishing what was there to be done.
+    /// The durations of the event loop's turns.
     #[must_use]
     pub fn turns(&self) -> Histogram {
         self.shared.timings.turns.read()
     }
 
-    /// How long it took to write snapshots, each with its rests and its second reading.
+    /// The durations of saving snapshots, including pauses and verification.
     #[must_use]
     pub fn snapshot_writes(&self) -> Histogram {
         self.shared.timings.snapshots.read()
@@ -481,7 +484,7 @@ impl Handle {
         self.shared.timings.log_bytes.load(Ordering::Relaxed)
     }
 
-    /// What was exchanged with each peer since this member started.
+    /// The traffic with each peer since this member started.
     #[must_use]
     pub fn traffic(&self) -> BTreeMap<NodeId, PeerTraffic> {
         self.shared.traffic.read()
@@ -493,7 +496,7 @@ impl Handle {
         &self.shared.limits
     }
 
-    /// Waits for the newest point in the log, together with all who ask before the core thread looks.
+    /// Queues a linearizable read. All reads of one turn share a read index request.
     fn read<T>(&self, convert: fn(Answer, Arc<View>) -> T) -> Pending<T> {
         let (completion, receiver) = oneshot::channel();
         let stopwatch = self.meter.as_ref().map(|meter| Stopwatch::start(meter, "read index", false));

@@ -1,7 +1,25 @@
-//! Tells watchers what changed. It may not know why they watch, nor delay the core thread: it reads the feeds of published
-//! states at its own pace. A watcher that reads too slowly loses its place and reads history.
+//! The watch hub: delivers committed changes to watchers.
 //!
-//! Each protocol has its own dispatcher, so one protocol's changes and watchers delay no other's.
+//! # Problem
+//!
+//! A watcher needs each change once and in order. But thousands of watchers, or one that stops reading, must neither
+//! delay writes nor fill the memory.
+//!
+//! # Rule
+//!
+//! The event loop only publishes states. The hub's task reads their change feeds, and puts each matching change as a
+//! shared [`Notice`] into the bounded [`Mailbox`] of a connection. Each protocol has its own *dispatcher* for that, so
+//! it delays no other protocol. A *group* is the number of a protocol's tables, and a *token* names a watch in its
+//! mailbox.
+//!
+//! A watch gets all its changes of a revision, or none. If they do not fit, the watch is *lost*: it ends with
+//! [`Delivery::Lost`], and its owner continues from the state's history.
+//!
+//! # Example
+//!
+//! A mailbox is full with revisions 10 to 12, so revision 13 becomes `Lost { from_revision: 13 }`. The owner reads that
+//! when the hub is at revision 20. It watches again, gets `live_from: 21`, and reads 13 to 20 from the history. If
+//! those are compacted by then, the owner's protocol must handle the gap.
 
 mod digests;
 mod dispatcher;
@@ -26,21 +44,24 @@ pub use self::notice::Notice;
 use self::registry::Capacity;
 pub use state::interest::Interest;
 
-/// Knows who watches what, and hands out what changed. It has no task of its own: the follower of the published states calls it.
+/// The watches of all protocols. A running member drives it from a task, and the simulator calls [`Hub::dispatch`].
 pub struct Hub {
     /// By [`TableId::group`].
     dispatchers: [Dispatcher; TableId::GROUPS],
     /// A bit for each dispatcher that ever had a watch. The others are not called.
     used: AtomicU16,
-    /// The newest revision that the hub was shown. A dispatcher begins there with its first watch.
+    /// The newest revision that the hub has seen. A dispatcher starts there at its first watch.
     shown: AtomicU64,
     mailboxes: AtomicU64,
     capacity: Capacity,
 }
 
 impl Hub {
-    /// Everything up to `revision` was handed out. A mailbox holds at most `changes` changes, or those of one revision, and at most
-    /// `bytes`. All mailboxes of one protocol hold at most twice those bytes: beyond that, the fullest lose their places.
+    /// Creates a hub that delivers the changes after `revision`.
+    ///
+    /// A mailbox holds at most `bytes`, and at most `changes` changes unless they are of one revision. All mailboxes of
+    /// one protocol hold at most twice `bytes`. Beyond that, the fullest are emptied, and the affected watches are
+    /// lost.
     #[must_use]
     pub fn new(revision: u64, changes: usize, bytes: usize) -> Hub {
         let capacity = Capacity { changes, bytes };
@@ -53,26 +74,26 @@ impl Hub {
         }
     }
 
-    /// All mailboxes of one protocol together hold no more than a single one may.
+    /// Lowers the limit for all mailboxes of one protocol to that of a single mailbox.
     pub(crate) fn with_half_limit(self) -> Hub {
         self.dispatchers.iter().for_each(|dispatcher| dispatcher.lock().limit = self.capacity.bytes);
         self
     }
 
-    /// A box for the changes that one connection or one watch stream is interested in.
+    /// A new mailbox for the watches of one connection or watch stream.
     #[must_use]
     pub fn mailbox(self: &Arc<Self>) -> Mailbox {
         Mailbox::new(self.clone(), self.mailboxes.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The newest revision whose changes were handed out in all protocols.
+    /// The newest revision whose changes were delivered in all protocols.
     #[must_use]
     pub fn dispatched(&self) -> u64 {
         let shown = self.shown.load(Ordering::SeqCst);
         self.in_use().map(|group| self.dispatchers[group].lock().dispatched).fold(shown, u64::min)
     }
 
-    /// Changes that lie in the boxes of those who watch this table.
+    /// The number of unread changes in the mailboxes that watch this table.
     #[must_use]
     pub fn waiting(&self, table: TableId) -> usize {
         self.dispatchers[table.group()].lock().waiting(table)
@@ -84,24 +105,25 @@ impl Hub {
         self.dispatchers[table.group()].held.bytes()
     }
 
-    /// `newest` is about to take the place of the state that was shown before it, which the hub may never have come to see: it keeps
-    /// that one if the newest alone would leave a gap. So a compaction takes nobody's place who was not slow. Never waits.
+    /// Keeps the state `before` if its successor `newest` has compacted changes that are not dispatched yet. So a
+    /// compaction loses no watch just because the hub's task lags. This call never waits for a dispatch.
     pub fn bridge(&self, before: &State, newest: &State) {
         self.in_use().for_each(|group| self.dispatchers[group].bridge(before, newest));
     }
 
-    /// Hands out everything that `view` knows and that was not handed out yet, on this thread.
+    /// Delivers all remaining changes up to the revision of `view`, on this thread.
     pub fn dispatch(&self, view: &State) {
         self.show(view).for_each(|group| self.dispatchers[group].dispatch_all(view));
     }
 
-    /// Lets a state pass by in each protocol in which none of its new changes is in a table with watches. That saves the core thread
-    /// a wake-up of the hub's task. Says whether it passed by in all; else the state is to be dispatched. Never waits.
+    /// Skips a state in each protocol whose watched tables have no new change. That saves a wake-up of the hub's task.
+    /// Returns false if a protocol still needs a dispatch. This call never blocks.
     pub(crate) fn pass(&self, view: &State) -> bool {
         self.show(view).filter(|group| !self.dispatchers[*group].pass(view)).count() == 0
     }
 
-    /// Gives each protocol one step for each state. A protocol that needs more goes on in a thread of its own.
+    /// The hub's task: dispatches the published states until the member stops. Each protocol gets one step for each
+    /// state, and continues on a blocking thread if it needs more.
     pub(crate) async fn follow<V>(self: Arc<Self>, mut published: watch::Receiver<Arc<V>>)
     where
         V: Deref<Target = State> + Send + Sync + 'static,
@@ -118,7 +140,7 @@ impl Hub {
                 },
                 changed = published.changed() => if changed.is_err() { return },
             }
-            // The view that was sent, not the newest: the answers of a newer one may not have been given yet.
+            // Use the view from the channel. A newer one may exist, but its replies may not be sent yet.
             let view = published.borrow_and_update().clone();
             for group in self.show(&view) {
                 if !has_thread[group] && !self.dispatchers[group].step(&view, LargeRevision::Leave) {
@@ -134,19 +156,20 @@ impl Hub {
         }
     }
 
-    /// Nothing will be dispatched any more: waiting tasks go on.
+    /// Releases all tasks that wait in [`Mailbox::settled`], when the member stops.
     pub(crate) fn close(&self) {
         self.dispatchers.iter().for_each(|dispatcher| dispatcher.announce(u64::MAX));
     }
 
-    /// Notes the revision of a state, and gives the dispatchers that must see it. One that comes into use meanwhile is either among
-    /// them or begins after this revision.
+    /// Notes the revision of a state, and returns the dispatchers that must see it. One that comes into use meanwhile
+    /// is either among them or begins after this revision.
     fn show(&self, view: &State) -> impl Iterator<Item = usize> + use<> {
         self.shown.fetch_max(view.revision(), Ordering::SeqCst);
         self.in_use()
     }
 
-    /// Takes a dispatcher into use. Gives the revision at which it begins, unless it was in use before. The caller holds its lock.
+    /// Activates a dispatcher, and returns its starting revision, or `None` if it is active already. The caller holds
+    /// its lock.
     fn begin_use(&self, group: usize) -> Option<u64> {
         let is_new = self.used.load(Ordering::SeqCst) & 1 << group == 0;
         is_new.then(|| {

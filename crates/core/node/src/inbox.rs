@@ -1,7 +1,7 @@
-//! The member's one queue: everything that happens to it goes through here, in one order. It may not know what an event means.
+//! The inbox: the one queue of all events for the member. It also decides which thread of the event loop runs a turn.
 //!
-//! Invariant: **while a turn is due, a thread of the event loop is on its way to it.** That is the one that runs a turn, or one that
-//! was woken, or the one that made it due without a wake-up.
+//! Invariant: **while a turn is due, one thread of the event loop is responsible for it.** That thread runs the current
+//! turn, or was woken, or has made the turn due itself without a wake-up.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,43 +14,45 @@ use crate::pending::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, Protocols, RequestTag};
 
-/// Beyond the limits of the queue, each class may have this part of them.
+/// A full queue still admits a class that holds less than 1/`RESERVE` of the limits.
 const RESERVE: usize = 16;
 
-/// Requests that share a reserve in the queue: a protocol's renewals of leases, its urgent requests, or its other requests.
+/// Requests that share a reserve in the queue: a protocol's renewals of leases, its urgent requests, or its other
+/// requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Class(u16);
 
 impl Class {
     const COUNT: usize = 3 * 256;
 
-    pub(crate) fn of(protocol: ProtocolId, is_sign_of_life: bool) -> Class {
-        Class(u16::from(protocol.0) * 3 + u16::from(is_sign_of_life))
+    pub(crate) fn of(protocol: ProtocolId, is_keepalive: bool) -> Class {
+        Class(u16::from(protocol.0) * 3 + u16::from(is_keepalive))
     }
 
-    /// Urgent requests for which the other requests of their protocol have left no room.
+    /// The class of urgent requests that their protocol's usual class has no room for.
     fn urgent(protocol: ProtocolId) -> Class {
         Class(u16::from(protocol.0) * 3 + 2)
     }
 }
 
-/// An event on its way to the member, with the client that waits for the answer.
+/// An event for the member. A request also has the channel for its reply.
 pub(crate) struct QueuedEvent {
     pub(crate) event: Event,
     pub(crate) completion: Option<(RequestTag, Completion)>,
-    /// Bytes it counts for in the queue.
+    /// Bytes that count against `limits.queue_bytes`.
     pub(crate) weight: usize,
     pub(crate) class: Class,
 }
 
-/// A bounded queue for requests, and an unbounded one for what bounds itself (timers, disk, peers).
+/// The queue of events. It refuses requests beyond its limits. Events of timers, disk and peers are never refused,
+/// because their sources are bounded.
 pub(crate) struct Inbox {
     queue: Mutex<Queue>,
     poller: Arc<Poller>,
-    /// Wakes the thread that has filled the queue with peers' messages during the other one's turn.
+    /// Wakes a thread that waits in [`Inbox::begin_turn`] because peers' messages fill the queue.
     turn_ended: Condvar,
     limits: Limits,
-    /// They say which requests are urgent.
+    /// The protocols decide which requests are urgent.
     protocols: OnceLock<Protocols>,
 }
 
@@ -58,10 +60,10 @@ pub(crate) struct Inbox {
 struct Queue {
     posted: Vec<QueuedEvent>,
     reads: Vec<(Completion, Class)>,
-    /// Requests that are not answered yet, wherever they are.
+    /// Requests without a reply, including those that the member has taken already.
     requests: usize,
     request_bytes: usize,
-    /// The same two numbers for each class.
+    /// `requests` and `request_bytes` for each class.
     classes: Vec<(usize, usize)>,
     peer_bytes: usize,
     touched: BTreeSet<LeaseId>,
@@ -70,11 +72,11 @@ struct Queue {
     is_turn_running: bool,
 }
 
-/// What one turn took out.
+/// The input of one turn.
 #[derive(Default)]
 pub(crate) struct Taken {
     pub(crate) posted: Vec<QueuedEvent>,
-    /// Reads that wait for the newest point in the log. One question to the leader answers them all.
+    /// Linearizable reads. One read index request serves them all.
     pub(crate) reads: Vec<(Completion, Class)>,
     pub(crate) touched: BTreeSet<LeaseId>,
 }
@@ -87,7 +89,7 @@ impl Inbox {
         Ok(Inbox { queue, poller, turn_ended: Condvar::new(), limits, protocols: OnceLock::new() })
     }
 
-    /// Where the threads of the event loop wait.
+    /// The poller on which the threads of the event loop wait.
     pub(crate) fn poller(&self) -> &Arc<Poller> {
         &self.poller
     }
@@ -113,7 +115,7 @@ impl Inbox {
         self.protocols.get()?.is_urgent(*protocol, request).then(|| Class::urgent(*protocol))
     }
 
-    /// Queues a read that waits for the newest point in the log, or refuses it at once when the queue is full.
+    /// Queues a linearizable read, or refuses it at once when the queue is full.
     pub(crate) fn post_read(&self, completion: Completion, class: Class) -> Result<(), Failure> {
         let mut queue = self.admit(class, 0)?;
         queue.reads.push((completion, class));
@@ -121,7 +123,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Counts a request with so many bytes, if there is room for it. A class that fills the queue does not shut out the others.
+    /// Counts a request of `weight` bytes, if there is room for it. A class that fills the queue does not shut out the
+    /// others.
     fn admit(&self, class: Class, weight: usize) -> Result<MutexGuard<'_, Queue>, Failure> {
         let mut queue = self.lock();
         if queue.closed {
@@ -144,22 +147,21 @@ impl Inbox {
         Ok(queue)
     }
 
-    /// Queues what may not be refused: timers, the disk's reports, connections, orders to stop.
+    /// Queues an event that must not be refused, such as a disk's result, a connection's change or the stop.
     pub(crate) fn post(&self, event: Event) {
         self.push(self.lock(), QueuedEvent { event, completion: None, weight: 0, class: Class::default() });
     }
 
-    /// The same without a wake-up. The caller then begins a turn, or [hands it over](Inbox::hand_over).
+    /// Queues an event without waking a thread. The caller must begin a turn, or [hand it over](Inbox::hand_over).
     pub(crate) fn post_from_loop(&self, event: Event) {
         self.post_peer(event, 0, || true);
     }
 
-    /// Queues a peer's message as [`post_from_loop`](Inbox::post_from_loop) does, unless the connection that it came on does not
-    /// stand any more. The transport tells the end of one to `stands` before it queues that news, so nothing of a connection comes
-    /// behind its end.
-    pub(crate) fn post_peer(&self, event: Event, weight: usize, stands: impl Fn() -> bool) {
+    /// Queues a peer's message without waking a thread, if its connection `is_open`. The transport makes `is_open`
+    /// false before it queues `ConnectionLost`, so no message of a connection follows that event.
+    pub(crate) fn post_peer(&self, event: Event, weight: usize, is_open: impl Fn() -> bool) {
         let mut queue = self.lock();
-        if !queue.closed && stands() {
+        if !queue.closed && is_open() {
             queue.peer_bytes += weight;
             queue.posted.push(QueuedEvent { event, completion: None, weight, class: Class::default() });
             queue.is_turn_due = true;
@@ -180,14 +182,14 @@ impl Inbox {
         }
     }
 
-    /// Notes a sign of life; the member takes it with its next turn, and a turn is never further away than
-    /// a heartbeat. Bounded by the number of leases.
+    /// Records a lease's keepalive without waking a thread. The next turn takes it, within one heartbeat interval. The
+    /// number of leases bounds the set.
     pub(crate) fn touch(&self, lease: LeaseId) {
         self.lock().touched.insert(lease);
     }
 
-    /// Whether the caller is to run a turn: one is due, and none runs. While peers' messages fill the queue, it waits for the end of
-    /// the running turn, so that a fast peer cannot fill the memory.
+    /// Whether the caller is to run a turn: one is due, and none runs. While peers' messages fill the queue, it waits
+    /// for the end of the running turn, so that a fast peer cannot fill the memory.
     pub(crate) fn begin_turn(&self) -> bool {
         let must_wait = |queue: &mut Queue| queue.is_turn_running && self.is_full(queue) && !queue.closed;
         let mut queue = self.turn_ended.wait_while(self.lock(), must_wait).expect("no holder of the inbox panics");
@@ -210,7 +212,8 @@ impl Inbox {
         queue.is_turn_due = false;
     }
 
-    /// Says whether another turn is due, for new events or because of `is_due`. The caller then begins it, or hands it over.
+    /// Ends the turn. Returns whether another turn is due, for new events or because of `is_due`. If so, the caller
+    /// must begin it or hand it over.
     pub(crate) fn end_turn(&self, is_due: bool) -> bool {
         let mut queue = self.lock();
         assert!(std::mem::take(&mut queue.is_turn_running), "only a turn that has begun ends");
@@ -225,7 +228,7 @@ impl Inbox {
         queue.peer_bytes >= self.limits.queue_bytes
     }
 
-    /// Requests of these classes and bytes were answered, which makes room for others.
+    /// Frees the capacity of completed requests, given by class and bytes.
     pub(crate) fn answered(&self, requests: impl Iterator<Item = (Class, usize)>) {
         let queue = &mut *self.lock();
         for (class, bytes) in requests {
@@ -236,7 +239,7 @@ impl Inbox {
         }
     }
 
-    /// Refuses requests from now on and forgets those that wait.
+    /// Refuses new requests, and drops the queued ones.
     pub(crate) fn close(&self) {
         let mut queue = self.lock();
         queue.closed = true;
@@ -258,11 +261,11 @@ impl Inbox {
         self.wake(queue);
     }
 
-    /// Makes a turn due. A wake-up is a system call, so there is one only if no thread is on its way.
+    /// Makes a turn due. A wake-up costs a system call, so it is skipped if a thread is responsible already.
     fn wake(&self, mut queue: MutexGuard<'_, Queue>) {
-        let is_on_its_way = std::mem::replace(&mut queue.is_turn_due, true) || queue.is_turn_running;
+        let has_thread = std::mem::replace(&mut queue.is_turn_due, true) || queue.is_turn_running;
         drop(queue);
-        if !is_on_its_way {
+        if !has_thread {
             self.poller.wake();
         }
     }
@@ -297,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_protocol_that_fills_the_queue_leaves_a_reserve_to_the_others_and_to_its_signs_of_life() {
+    fn a_protocol_that_fills_the_queue_leaves_a_reserve_to_the_others_and_to_its_keepalives() {
         let inbox = Inbox::new(Limits { queue_items: 64, queue_bytes: 1600, ..Limits::default() }).unwrap();
         let admitted = |class, weight| (0..100).take_while(|_| inbox.admit(class, weight).is_ok()).count();
         assert_eq!(admitted(Class::of(ProtocolId(1), false), 25), 64);
@@ -306,7 +309,7 @@ mod tests {
         assert_eq!(admitted(Class::of(ProtocolId(8), false), 1), 4);
     }
 
-    /// Its requests are urgent if they start with `h`. It panics at an empty one.
+    /// A protocol whose requests are urgent if they start with `h`. `is_urgent` panics at an empty request.
     struct Brokers;
 
     impl Protocol for Brokers {

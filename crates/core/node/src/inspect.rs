@@ -1,5 +1,5 @@
-//! A member's log and snapshots in words, for people and tools, whether the member runs, is stopped or cannot start.
-//! Nothing is changed. It may not know how the words are printed.
+//! Read-only inspection of a member's log, for operators and tools. The member may be running, stopped or unable to
+//! start.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,20 +17,20 @@ use state::{Delta, Edit, TableId, TableSpec};
 use crate::{Batch, Protocol};
 use member::{Logged, decode_logged};
 
-/// Something that stands in a log.
+/// One item of a log: a file, a record, or the end of a segment.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct LogLine {
     /// The file, within the log's folder.
     pub file: String,
-    /// Where in it, in bytes.
+    /// The offset in the file, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
     /// The record's number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
-    /// What it is: segment, write, missing, release, seal, end, spare, other or damage.
+    /// The kind: segment, write, missing, release (a purge), seal, end, spare, aside, other or damage.
     pub what: &'static str,
-    /// The same in words.
+    /// A description for operators.
     pub text: String,
     /// For a release, the generation of the oldest segment that stays.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -43,11 +43,11 @@ pub struct LogLine {
 /// One entry.
 #[derive(Clone, Debug, Serialize)]
 pub struct EntryLine {
-    /// Its place in the log.
+    /// The entry's index.
     pub index: u64,
     /// The term of the leader that made it.
     pub term: u64,
-    /// What it is: rows, membership or noop.
+    /// The kind: rows, membership or noop.
     pub what: &'static str,
     /// The changes of rows that it makes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -66,36 +66,37 @@ pub struct ChangeLine {
     pub table: String,
     /// The key, with bytes that are no printable ASCII escaped; the lease or the revision of other changes.
     pub key: String,
-    /// How many rows are deleted, if there are several: the one with the key and those that follow it, or the first of a lease.
+    /// How many rows are deleted, if there are several: the one with the key and those that follow it, or the first of
+    /// a lease.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows: Option<u64>,
     /// Bytes of the value.
     pub value_bytes: usize,
 }
 
-/// What a log comes to as a whole.
+/// The totals of a log.
 #[derive(Clone, Debug, Serialize)]
 pub struct LogSummary {
     /// Segments that can be read.
     pub segments: usize,
     /// Records in them.
     pub records: usize,
-    /// Bytes of these.
+    /// Bytes of those records.
     pub bytes: u64,
-    /// Why a member alone would not start on it, if it would not.
+    /// The reason why the log cannot be opened without a repair, if there is one.
     pub refusal: Option<String>,
-    /// Records that are whole but cannot be understood.
+    /// Records with a valid checksum and an unsupported format.
     pub not_understood: usize,
 }
 
-/// Goes through the log in a member's data folder.
+/// Reads the log in a member's data folder, and calls `visit` for each item.
 ///
 /// # Errors
 /// The folder or a file in it cannot be read.
 pub fn inspect_log(
     data: &Path,
     protocols: &[Arc<dyn Protocol>],
-    mut tell: impl FnMut(LogLine),
+    mut visit: impl FnMut(LogLine),
 ) -> io::Result<LogSummary> {
     let tables: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
     let mut folder = Folder::inspect(&data.join("log")).map_err(io::Error::other)?;
@@ -109,17 +110,18 @@ pub fn inspect_log(
         };
         let line = describe(finding, &tables);
         not_understood += usize::from(line.what == "damage" && line.sequence.is_some());
-        tell(line);
+        visit(line);
     });
     let summary = summary.map_err(io::Error::other)?;
-    // The intact records behind damage, and those that are set aside. A running member may remove their files meanwhile.
+    // List the intact records after damage and in set-aside segments. A running member may remove those files
+    // meanwhile.
     for file in segment_files(&mut folder).unwrap_or_default() {
         let Some(&offset) = breaks.get(&file.name).filter(|_| file.is_aside || summary.refusal.is_some()) else {
             continue;
         };
         let mut show = |place: Place, record: Record| {
             let line = describe_record(RecordKind::Data, &record.bytes, &tables);
-            tell(LogLine {
+            visit(LogLine {
                 file: file.name.clone(),
                 offset: Some(place.offset),
                 sequence: Some(place.sequence.0),

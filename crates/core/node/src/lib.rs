@@ -1,7 +1,11 @@
 //! One running member: threads, sockets and files around the decisions of `conclave-member`.
 //!
-//! It feeds the member with events and carries out its effects; it decides nothing. Front ends of protocols use it through
-//! [`Handle`].
+//! A *front end*, the server of one protocol, queues requests in the `inbox` through a [`Handle`]. The `shell` passes
+//! them to the member as events, and carries out the member's effects. Each committed state is published as a [`View`],
+//! from which front ends read and the [`Hub`] serves watchers.
+//!
+//! This crate must not know any protocol, the meaning of requests and rows, or the syntax of configuration files. The
+//! member decides about consensus, and when to save or send a snapshot.
 
 mod activity;
 mod cutoff;
@@ -55,7 +59,7 @@ pub use shell::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
 pub use view::View;
 // Faults of members that still answer heartbeats.
 pub use member::{DataLoss, DiskUsage, Finding, FindingKind};
-// What each protocol uses of the quota.
+// Each protocol's use of the quota.
 pub use diary::{DIARY_FOLDER, copy_diary, read_diary};
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};
@@ -70,8 +74,7 @@ pub use shell::{
     Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, resident_bytes, start, start_with,
     use_small_pages,
 };
-// The half of the shell that knows files but no threads: the simulator runs it over disks in memory, and backups are made and
-// read with it.
+// The parts of the shell without threads. The simulator runs them on disks in memory, and backups use them too.
 pub use shell::{
     DamagedSegments, FORMER_FOLDER, IncomingSnapshot, IntactEntries, LOG_FOLDER, LogIndex, LogWriter, PEERS_FOLDER,
     PartialSnapshot, Promises, Recovery, SNAPSHOT_FOLDER, ScrubRound, ScrubStep, SnapshotFile, Snapshots,

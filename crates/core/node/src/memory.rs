@@ -1,16 +1,16 @@
 //! The budget of memory for clients: requests, answers, decoding and queues of watches, on all ports together.
 //!
-//! `limits.client_memory_bytes` is divided, so that a full part stops nobody else:
+//! `limits.client_memory_bytes` is divided, so that a full part blocks no other part:
 //!
 //! | part | size | for |
 //! |---|---|---|
 //! | common | a half | every connection: protocols take turns, and their connections come in order |
 //! | reserve of a protocol, and of the admin address | a sixteenth each, and at most three eighths together | its connections, while the common part is full |
-//! | small messages | an eighth | the first 64 KiB of each connection, so that signs of life never wait |
+//! | small messages | an eighth | the first 64 KiB of each connection, so that keepalives never wait |
 //!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
-//! One message larger than a reserve may overdraw the common part, so memory that stays, such as open streams, cannot block it.
-//! It does not know what the bytes are.
+//! One message larger than a reserve may overdraw the common part, so memory that stays, such as open streams, cannot
+//! block it.
 
 mod pool;
 #[cfg(test)]
@@ -27,14 +27,14 @@ use crate::{ProtocolId, Reason};
 const KEY: &str = "limits.client_memory_bytes";
 /// The largest message that counts as small.
 const SMALL_MESSAGE_BYTES: usize = 16 * 1024;
-/// What a connection may hold in small messages without asking for its share.
+/// The bytes of small messages that a connection may hold outside its share.
 const SMALL_BYTES: usize = 64 * 1024;
 
 /// The budget of one member.
 #[derive(Debug)]
 pub struct Memory {
     limit: usize,
-    /// The member has `limits.memory_bytes`, so little may stand beside the budget.
+    /// Whether `limits.memory_bytes` is set, which leaves little memory outside the budget.
     is_strict: bool,
     reserve_bytes: usize,
     common: Pool,
@@ -43,22 +43,22 @@ pub struct Memory {
     connections: AtomicU64,
 }
 
-/// What one protocol holds.
+/// The reserve and the counters of one protocol.
 #[derive(Debug)]
 struct Account {
     reserve: Pool,
-    /// Only its holder waits for the common part, so another protocol waits behind one connection of this one.
+    /// Only the holder of this lock waits for the common part. So each protocol has at most one waiter there.
     turn: tokio::sync::Mutex<()>,
     held: AtomicUsize,
     waits: AtomicU64,
 }
 
-/// What the connections of one protocol hold of the budget.
+/// One protocol's use of the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryUse {
-    /// Bytes that they hold now.
+    /// Bytes that its connections hold now.
     pub bytes: usize,
-    /// How often one had to wait or was refused, since the start.
+    /// Reservations that had to wait or were refused, since the start.
     pub waits: u64,
 }
 
@@ -107,15 +107,16 @@ impl Memory {
         }))
     }
 
-    /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to `after`
-    /// bytes. Such charges overdraw the budget. A strict budget bounds them for all protocols together, beyond a sixteenth for each.
+    /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to
+    /// `after` bytes. Such charges overdraw the budget. A strict budget bounds them for all protocols together, beyond
+    /// a sixteenth for each.
     #[must_use]
     pub fn has_room_to_keep(&self, before: usize, after: usize) -> bool {
         let held = || self.uses().values().map(|used| used.bytes).sum::<usize>();
         !self.is_strict || after <= self.limit / 16 || held() + after.saturating_sub(before) <= self.limit / 4 * 3
     }
 
-    /// What each protocol holds.
+    /// Each protocol's use of the budget.
     #[must_use]
     pub fn uses(&self) -> BTreeMap<ProtocolId, MemoryUse> {
         let protocols = self.protocols.lock().unwrap_or_else(PoisonError::into_inner);
@@ -136,11 +137,11 @@ struct Holder {
     memory: Arc<Memory>,
     account: Arc<Account>,
     own: Pool,
-    /// Bytes that it holds in small messages.
+    /// The connection's allowance for small messages.
     small: Pool,
     protocol: ProtocolId,
     number: u64,
-    /// A copy, because all threads write beside the original.
+    /// A copy of `Memory::is_strict`, whose cache line all threads write to.
     is_strict: bool,
 }
 
@@ -155,8 +156,8 @@ enum Part {
 impl Share {
     /// Waits until `bytes` may be allocated. Nothing is held if the future is dropped.
     ///
-    /// A task must not wait here while it holds a charge that only itself frees: all tasks could then wait for each other. It
-    /// reserves once for all its steps, or goes on with [`Charge::resize`].
+    /// A task must not wait here while it holds a charge that only itself frees: all tasks could then wait for each
+    /// other. It reserves once for all its steps, or goes on with [`Charge::resize`].
     pub async fn reserve(&self, bytes: usize) -> Charge {
         if let Ok(charge) = self.try_reserve(bytes) {
             return charge;
@@ -192,7 +193,7 @@ impl Share {
         part
     }
 
-    /// The same without waiting.
+    /// [`Share::reserve`] without waiting.
     ///
     /// # Errors
     /// [`Reason::Overloaded`], which names the key.
@@ -214,7 +215,8 @@ impl Share {
         self.charge_of(bytes, part)
     }
 
-    /// The size of a buffer that each connection may have without a charge: `usual`, or an eighth of it under `limits.memory_bytes`.
+    /// The size of a buffer that each connection may have without a charge: `usual`, or an eighth of it under
+    /// `limits.memory_bytes`.
     #[inline]
     #[must_use]
     pub fn uncharged(&self, usual: usize) -> usize {
@@ -233,7 +235,7 @@ impl Share {
         self.0.account.reserve.size
     }
 
-    /// Whether a connection of this protocol waits for more than its own share. All later ones wait behind it.
+    /// Whether a connection waits for this protocol's reserve. Later connections queue behind it.
     #[must_use]
     pub fn is_reserve_awaited(&self) -> bool {
         self.0.account.reserve.waiters() > 0
@@ -306,7 +308,7 @@ impl Charge {
         self.bytes
     }
 
-    /// Holds `bytes` from now on, without waiting: as [`Share::charge`] if they are more.
+    /// Changes the charge to `bytes` without waiting. Growth may overdraw the budget, as in [`Share::charge`].
     pub fn resize(&mut self, bytes: usize) {
         if bytes <= self.bytes {
             return self.free(self.bytes - bytes);

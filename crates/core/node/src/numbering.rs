@@ -1,4 +1,7 @@
-//! The number of a member in its data folder: see [`member::numbering`]. It may not know connections.
+//! Storage of the member's number in its data folder.
+//!
+//! Raft identifies a member by its *number*. That differs from the configured ID if a removed member had the same ID:
+//! see [`member::numbering`].
 
 use log::identity::{Identity, IdentityError, read_identity, renumber};
 use log::{Folder, FolderError};
@@ -13,18 +16,17 @@ pub enum NumberError {
     /// Its folder cannot be opened.
     #[error(transparent)]
     Folder(#[from] FolderError),
-    /// Its folder cannot be given the number.
+    /// The identity file cannot be rewritten.
     #[error(transparent)]
     Identity(#[from] IdentityError),
 }
 
 impl Options {
-    /// The same options with the number that the data folder holds, if that is not the id. A member that joined may have got another
-    /// id than its configuration says.
+    /// Replaces the configured ID by the number in the data folder, if the ensemble has assigned one.
     #[must_use]
     pub fn numbered(self) -> Options {
         let folder = Folder::inspect(&self.data.join(LOG_FOLDER)).ok();
-        // What is wrong with a folder is said when it is opened.
+        // Recovery reports the errors of the folder later.
         let identity = folder.and_then(|mut folder| read_identity(&mut folder).ok().flatten());
         match identity.map(|identity| NodeId(identity.member)) {
             Some(number) if number > self.id && (self.join || id_of(number) == self.id.0) => self.with_number(number),
@@ -37,14 +39,14 @@ impl Options {
         for own in self.members.iter_mut().filter(|member| member.id == self.id) {
             own.id = number;
         }
-        // A member with such a number was added to an ensemble that exists, whatever its configuration says.
+        // Only an existing ensemble assigns numbers, so this member joins regardless of its configuration.
         self.id = number;
         self.join = true;
         self
     }
 
-    /// Writes the number that the ensemble gave this member into its data folder. The member is stopped, and nothing was
-    /// ever written to its log.
+    /// Writes the number that the ensemble gave this member into its data folder. The member is stopped, and nothing
+    /// was ever written to its log.
     ///
     /// # Errors
     /// The folder cannot be written, or holds a log. Nothing was changed then.

@@ -1,4 +1,4 @@
-//! Division of the limit on open files, so that clients leave enough for the log. It does not count what is open.
+//! Division of the limit on open files, so that clients leave enough for the log.
 
 use rustix::process::{Resource, getrlimit};
 

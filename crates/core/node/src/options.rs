@@ -1,5 +1,4 @@
-//! Options of a running member: its identity, its addresses and its data folder. It may not know how the settings are spelt in a
-//! file.
+//! Options of a running member: its identity, its addresses and its data folder.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,22 +7,21 @@ use member::{Limits, MemberAddress, MemberOptions, Timing};
 
 use crate::NodeId;
 
-/// Everything [`crate::start`] needs to know.
+/// The configuration for [`crate::start`].
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The ensemble's name. Members of different ensembles refuse each other.
     pub ensemble: String,
     /// This member; one of `members`.
     pub id: NodeId,
-    /// The members the ensemble starts with, this one included; the same list on all of them. Once there is an
-    /// ensemble, its log says who belongs; then this is only where to look for the others, and what this member says
-    /// of itself.
+    /// The initial members, including this one. All of them need the same list. Once the ensemble exists, its log holds
+    /// the membership, and this list gives only fallback addresses and this member's own entry.
     pub members: Vec<MemberAddress>,
-    /// This member is not one of those that found the ensemble: with an empty disk it waits until it is added.
+    /// Whether this member joins an existing ensemble. With an empty disk, it then waits until it is added.
     pub join: bool,
     /// Where this member listens for its peers, if that differs from its address in `members`.
     pub listen_peer: Option<String>,
-    /// How connections between members are encrypted, if they are.
+    /// TLS between members. `None` means plain text.
     pub encryption: Option<Encryption>,
     /// The folder that holds the log, the snapshots and the member's identity.
     pub data: PathBuf,
@@ -34,19 +32,19 @@ pub struct Options {
 }
 
 impl Options {
-    /// Everybody votes at the start, if this member is there at the start.
+    /// The membership before the first entry. Unless this member joins, all configured members are voters.
     #[must_use]
     pub fn initial_membership(&self) -> raft::Membership {
         self.of_member(false).initial_membership()
     }
 
-    /// What this member is told of itself.
+    /// This member's entry in `members`.
     #[must_use]
     pub fn own(&self) -> Option<&MemberAddress> {
         self.members.iter().find(|member| member.id == self.id)
     }
 
-    /// What the member decides by.
+    /// The options for [`member::Member`]. `archives` says whether a continuous backup runs.
     #[must_use]
     pub fn of_member(&self, archives: bool) -> MemberOptions {
         MemberOptions {
@@ -65,8 +63,8 @@ impl Options {
 /// Encryption between members.
 #[derive(Clone, Debug)]
 pub struct Encryption {
-    /// The certificate of this member, and who vouches for those of the others.
+    /// This member's certificate, and the CA for the peers' certificates.
     pub mutual: Arc<tls::MutualTls>,
-    /// Members that do not encrypt are spoken with in plain text: for an ensemble whose members learn it one after the other.
+    /// Also allows plain text, so that a rolling restart can enable TLS.
     pub optional: bool,
 }

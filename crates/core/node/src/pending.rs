@@ -1,4 +1,4 @@
-//! Answers on their way from the core thread to a front end. It may not know what was asked.
+//! The future by which a front end awaits a reply from the event loop.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ type Completed = (Answered, Option<Box<Progress>>);
 
 pub(crate) type Completion = oneshot::Sender<Completed>;
 
-/// An answer on its way. Dropping it does not take the request back.
+/// The future of a reply. Dropping it does not cancel the request.
 pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
@@ -96,7 +96,7 @@ impl<T> Future for Pending<T> {
         let Pending { state, convert, cutoff, stopwatch, is_answered } = &mut *self;
         let (answered, progress) = match state {
             PendingState::Failed(failure) => (Err(failure.take().unwrap_or(STOPPING)), None),
-            // An error: the core thread is gone with the request in its hands.
+            // The channel is closed if the event loop has ended without a reply.
             PendingState::Waiting(receiver) => {
                 ready!(Pin::new(receiver).poll(context)).unwrap_or((Err(STOPPING), None))
             }

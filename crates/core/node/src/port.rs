@@ -1,5 +1,5 @@
-//! A port that is taken, and refuses connections until its server can serve them. A client with several addresses then goes on to
-//! the next one at once. It may not know what is served there.
+//! A port that is bound, and refuses connections until its server can serve them. A client with several addresses then
+//! goes on to the next one at once.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,8 +11,8 @@ use tokio::net::{TcpListener, TcpSocket, lookup_host};
 /// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 
-/// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes. They begin early,
-/// because unanswered probes are the only sign that idle clients are cut off.
+/// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes. They begin
+/// early, because unanswered probes are the only sign that idle clients are cut off.
 const KEEP_ALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(6)).with_interval(Duration::from_secs(2)).with_retries(57);
 
@@ -38,8 +38,9 @@ impl BoundPort {
 
     fn at(address: SocketAddr) -> io::Result<BoundPort> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-        // Linux lets sockets with `SO_REUSEADDR` share an address for as long as none of them listens. So the option is set only if
-        // closed connections of the last process may be in the way. A second socket is then found by `listen`.
+        // Linux lets sockets with `SO_REUSEADDR` share an address for as long as none of them listens. So the option is
+        // set only if closed connections of the last process may be in the way. A second socket is then found by
+        // `listen`.
         if socket.bind(address).is_err() {
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;
@@ -47,10 +48,10 @@ impl BoundPort {
         Ok(BoundPort(socket))
     }
 
-    /// The address that is bound.
+    /// The bound address.
     ///
     /// # Errors
-    /// The system does not tell it.
+    /// The system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.0.local_addr()
     }

@@ -1,5 +1,7 @@
-//! Questions of a front end to the same front end on the other members. They use the peer connections, but neither the log nor the
-//! member's turns. It may not know what the bytes mean.
+//! Requests between the front ends of different members, such as "can you reach this broker?".
+//!
+//! A *question* goes to all other members. Its *topic* selects the handler, and its bytes are opaque here. Questions
+//! use the peer connections, but neither the log nor the member's turns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -17,8 +19,7 @@ use crate::Handle;
 /// The largest question or answer. A larger one is not sent, and the member counts as [`PeerAnswer::Silent`].
 pub const QUESTION_BYTES_MAX: usize = 256 * 1024;
 
-/// The most questions of one topic that are open, that wait for a task, and that are being answered. Further ones get
-/// [`PeerAnswer::Silent`].
+/// The limit for each topic on sent, on queued and on running questions. Further ones get [`PeerAnswer::Silent`].
 const QUESTIONS_MAX: usize = 1024;
 
 /// The part of the peer transport that questions need.
@@ -38,13 +39,13 @@ pub(crate) struct Questions {
 struct TopicState {
     /// This member's questions, by their numbers.
     open: BTreeMap<u64, OpenQuestion>,
-    /// Takes the questions of others, each with its member and number.
+    /// The handler's queue of received questions, each with its sender and number.
     server: Option<Sender<(NodeId, u64, Bytes)>>,
 }
 
 struct OpenQuestion {
     awaited: BTreeSet<NodeId>,
-    /// It gets one answer of each member at most.
+    /// The channel is bounded in effect, by one answer from each member.
     answers: UnboundedSender<(NodeId, PeerAnswer)>,
 }
 
@@ -58,7 +59,7 @@ impl OpenQuestion {
 }
 
 impl Questions {
-    /// A peer asks.
+    /// Passes a peer's question to the handler of its topic, or refuses it.
     pub(crate) fn asked(&self, from: NodeId, topic: Topic, number: u64, question: Bytes) {
         let server = self.topics().get(&topic).and_then(|state| state.server.clone());
         let answer = match server.map(|server| server.try_send((from, number, question))) {
@@ -69,7 +70,7 @@ impl Questions {
         self.answer(from, topic, number, answer);
     }
 
-    /// A peer answers. A late answer is dropped.
+    /// Passes a peer's answer to the open question. A late answer is dropped.
     pub(crate) fn answered(&self, from: NodeId, topic: Topic, number: u64, answer: PeerAnswer) {
         if let Some(question) = self.topics().get_mut(&topic).and_then(|state| state.open.get_mut(&number)) {
             question.take(from, answer);
@@ -144,7 +145,7 @@ impl Handle {
         let questions = Arc::clone(&self.shared().questions);
         let status = self.status();
         let left: BTreeSet<_> = status.members.iter().map(|member| member.id).filter(|id| *id != status.id).collect();
-        // Random, because an answer can arrive after a restart.
+        // The number is random, because an answer can arrive after a restart.
         let number = crate::random();
         let (answers, received) = mpsc::unbounded_channel();
         let mut topics = questions.topics();
@@ -163,8 +164,8 @@ impl Handle {
         Answers { questions, topic, number, left, received, deadline: Instant::now() + timeout }
     }
 
-    /// Answers the questions of a topic, each in a task, from this call until the future is dropped. The future never ends. `None`
-    /// reaches the other member as [`PeerAnswer::Silent`].
+    /// Answers the questions of a topic, each in a task, from this call until the future is dropped. The future never
+    /// ends. `None` reaches the other member as [`PeerAnswer::Silent`].
     pub fn answer_members<A, F>(&self, topic: Topic, answer: A) -> impl Future<Output = ()> + Send + use<A, F>
     where
         A: Fn(NodeId, Bytes) -> F + Send + 'static,

@@ -1,6 +1,6 @@
 //! Random numbers for seeds, salts and IDs.
 
-/// The system's randomness, through the one door to it that the standard library has.
+/// A random number. `RandomState` is the standard library's only stable access to the system's randomness.
 #[must_use]
 pub fn random() -> u64 {
     use std::hash::{BuildHasher, RandomState};

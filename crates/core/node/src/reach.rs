@@ -1,5 +1,7 @@
-//! Outside processes that other members reach and this one does not, and the limit on the hand-overs that follow. All protocols share
-//! both. It may not know how a process is probed.
+//! Reachability of outside processes, such as brokers, that a protocol monitors.
+//!
+//! A leader that cannot reach processes which other members reach may hand its leadership over. All protocols share one
+//! rate limit on these hand-overs.
 
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
@@ -17,7 +19,7 @@ const HAND_OVER_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Reach {
-    /// No list is empty.
+    /// The processes that only other members reach. No list is empty.
     unreached: BTreeMap<ProtocolId, Vec<String>>,
     /// The last hand-over, and the time from then until a whole burst is allowed again.
     last: Option<(Instant, Duration)>,
@@ -39,8 +41,8 @@ impl Reach {
 }
 
 impl Handle {
-    /// Sets the processes of a protocol that only other members reach. While there are any, this member's priority does not bring it
-    /// the leadership. The caller repeats the call, for peers that connect later.
+    /// Sets the processes of a protocol that only other members reach. While there are any, this member's priority does
+    /// not bring it the leadership. The caller repeats the call, for peers that connect later.
     pub fn set_unreached(&self, protocol: ProtocolId, processes: Vec<String>) {
         let mut reach = self.reach();
         if !processes.is_empty() {
@@ -57,7 +59,8 @@ impl Handle {
         self.reach().unreached.clone()
     }
 
-    /// Hands the leadership over, unless this member has done that too often. `why` is a sentence for the diary, without its subject.
+    /// Hands the leadership over, unless this member has done that too often. `why` is a sentence for the diary,
+    /// without its subject.
     pub fn give_way(&self, to: NodeId, why: String) {
         if self.is_confirmed_leader() && self.reach().allows_hand_over(Instant::now()) {
             self.shared().inbox.post(Event::GiveWay { to, why });

@@ -1,15 +1,15 @@
-//! The time from a member's start until its state is as new as the ensemble's. It may not know what a protocol reads.
+//! Catching up after a restart.
 //!
-//! Invariant: **a member never serves a state that is older than one which it served before.** A start loads the newest snapshot.
-//! Only a leader can tell how much of the log behind it is committed. So protocols read [`Handle::view`] for a client only once
-//! the member has caught up, and a backup is always confirmed by the leader.
+//! Invariant: **a member never serves a state that is older than one which it served before.** A start loads the newest
+//! snapshot, and only a leader knows for certain how much of the later log is committed. So protocols read
+//! [`Handle::view`] for a client only once the member has caught up, and the leader confirms each backup.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::{Failure, Handle, Reason, View};
 
-/// A member cannot tell that its state has all acknowledged writes.
+/// No leader has confirmed that this member's state has all acknowledged writes.
 #[derive(Debug, thiserror::Error)]
 #[error("this member may lack acknowledged writes: {}{}", .0.reason(), self.advice())]
 pub struct Unconfirmed(pub Failure);
@@ -33,7 +33,7 @@ impl Handle {
         self.shared().caught_up.load(Ordering::Acquire)
     }
 
-    /// Waits until [`Handle::has_caught_up`], for as long as any request may take.
+    /// Waits until [`Handle::has_caught_up`], for at most `limits.request_timeout`.
     ///
     /// # Errors
     /// No leader confirms the state in that time.
@@ -41,8 +41,8 @@ impl Handle {
         if self.has_caught_up() { Ok(()) } else { self.confirmed_view().await.map(drop) }
     }
 
-    /// The same, but it fails at once on a member that has been without a leader for longer than that. For clients that have other
-    /// addresses to try.
+    /// [`Handle::caught_up`] for clients that have other addresses to try. It fails at once if there is no leader, and
+    /// the member started more than `limits.request_timeout` ago.
     ///
     /// # Errors
     /// As [`Handle::caught_up`].

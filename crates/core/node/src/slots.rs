@@ -1,5 +1,5 @@
-//! A limit on the connections of a port that must stay reachable. At the limit, the address with the most connections loses its least
-//! recently used one. So idle connections cannot lock out a new one, and a flood closes only its own. It knows no socket.
+//! A limit on the connections of a port that must stay reachable. At the limit, the address with the most connections
+//! loses its least recently used one. So idle connections cannot lock out a new one, and a flood closes only its own.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -117,7 +117,8 @@ impl Slot {
         }
     }
 
-    /// Runs `work` to its end, or drops it when the connection is evicted. The caller then closes the connection and drops the slot.
+    /// Runs `work` to its end, or drops it when the connection is evicted. The caller then closes the connection and
+    /// drops the slot.
     pub async fn unless_evicted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             done = work => Some(done),

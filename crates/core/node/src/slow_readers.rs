@@ -1,7 +1,8 @@
-//! Slow readers: clients that keep an old state alive while a response waits for them. Knows no response.
+//! Slow readers: clients that keep an old state alive while a response waits for them.
 //!
-//! Each can cost a copy of the data, and `limits.memory_bytes` has room for one. States share most of their rows, so only the resident
-//! memory tells the cost. While it is short, all readers end but one: the oldest backup, or else the oldest reader.
+//! Each can cost a copy of the data, and `limits.memory_bytes` has room for one. States share most of their rows, so
+//! only the resident memory tells the cost. While it is short, all readers end but one: the oldest backup, or else the
+//! oldest reader.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -14,7 +15,7 @@ use crate::handle::Shared;
 /// The time between two checks of a reader, and before its first one.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// The purpose of a slow reader. An earlier variant is spared before a later one.
+/// The purpose of a slow reader. Backups are evicted last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reading {
     /// A copy of all data.
@@ -45,7 +46,8 @@ impl SlowReaders {
         (reading, self.count)
     }
 
-    /// Data from before the limit can fill the memory by themselves. Their readers are not the cause.
+    /// Whether the reader with this rank must end. Data that predate the limit can fill the memory alone, so readers
+    /// count as the cause only beyond twice the data's size.
     fn evicts(&self, rank: Rank, held_bytes: u64, memory_bytes: u64, data_bytes: u64) -> bool {
         self.ranks.first() != Some(&rank) && held_bytes > (memory_bytes / 8 * 5).max(2 * data_bytes)
     }
@@ -56,7 +58,7 @@ impl SlowReaders {
     }
 }
 
-/// The resident memory of this process without its mapped files, or 0 if the system does not tell it.
+/// The resident memory of this process without its mapped files, or 0 if the system does not report it.
 #[must_use]
 pub fn held_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -75,7 +77,8 @@ struct Reader {
 }
 
 impl Reader {
-    /// A reader of the newest state costs nothing. `index` is that of the state at its beginning.
+    /// Resolves when the reader must end. `index` is the applied index of its state, which costs nothing while it is
+    /// the newest.
     async fn evicted(self, memory_bytes: u64, index: u64) {
         loop {
             tokio::time::sleep(INTERVAL).await;
@@ -100,7 +103,8 @@ impl Drop for Reader {
 }
 
 impl Handle {
-    /// Counts a reader that keeps a state at the pace of its client. Without `limits.memory_bytes`, the result never resolves.
+    /// Counts a reader that keeps a state at the pace of its client. Without `limits.memory_bytes`, the result never
+    /// resolves.
     #[must_use]
     pub fn slow_reader(&self, reading: Reading) -> Eviction {
         let Some(memory_bytes) = self.shared().limits.memory_bytes else { return Box::pin(std::future::pending()) };

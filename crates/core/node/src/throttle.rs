@@ -1,4 +1,4 @@
-//! A rate limit for log lines that clients can cause. It does not know what the lines say.
+//! A rate limit for log lines that clients can cause.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Counters of the traffic between members. It knows no message, and nothing is ever decided by it.
+//! Counters of the traffic between members, for metrics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,39 +11,39 @@ use raft::NodeId;
 use crate::Histogram;
 use member::SharedHistogram;
 
-/// What was exchanged with one peer since this member started.
+/// The traffic with one peer since this member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PeerTraffic {
-    /// Bytes of messages that were said to it while a connection stood. Snapshots have connections of their own.
+    /// Bytes of messages that were queued for the connected peer, without snapshots.
     pub sent: u64,
-    /// Bytes of messages that came from it.
+    /// Bytes that were received from the peer, without snapshots.
     pub received: u64,
-    /// How often the connection to it ended.
+    /// The number of disconnections.
     pub disconnected: u64,
-    /// Snapshots to it. One that goes on after its connection broke counts once.
+    /// Snapshots to the peer. A resumed transfer counts once.
     pub snapshots_sent: SnapshotTransfers,
-    /// Snapshots from it, by connection: one that goes on after its connection broke counts as failed and again.
+    /// Snapshots from the peer. Each connection counts, so a resumed transfer also counts as a failure.
     pub snapshots_received: SnapshotTransfers,
 }
 
-/// Snapshots on one way.
+/// Snapshot transfers in one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotTransfers {
-    /// How many are under way now.
+    /// Transfers in progress.
     pub under_way: u64,
-    /// How many were kept at the other end.
+    /// Transfers whose snapshot the receiver has saved.
     pub succeeded: u64,
-    /// How many were not.
+    /// Failed transfers.
     pub failed: u64,
-    /// How long those took that were kept.
+    /// The durations of the successful transfers.
     pub durations: Histogram,
 }
 
-/// What is exchanged with each peer; one that was removed stays, for its number is never given to another.
+/// The counters of all peers. Those of a removed peer stay, because its number is never reused.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic(Mutex<BTreeMap<NodeId, Arc<Flow>>>);
 
-/// What is exchanged with one peer.
+/// The counters of one peer.
 #[derive(Debug, Default)]
 pub(crate) struct Flow {
     sent: AtomicU64,
@@ -101,7 +101,7 @@ impl Flow {
 struct SharedTransfers {
     under_way: AtomicU64,
     failed: AtomicU64,
-    /// Of those that succeeded.
+    /// The durations of the successful transfers.
     durations: SharedHistogram,
 }
 
@@ -117,7 +117,7 @@ impl SharedTransfers {
     }
 }
 
-/// A snapshot under way. If nothing else is said of it, it failed.
+/// Counts a running transfer. If it is dropped without [`Transfer::succeeded`], it counts as failed.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     counts: Arc<SharedTransfers>,

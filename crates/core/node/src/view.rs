@@ -6,7 +6,7 @@ use std::sync::Arc;
 use member::Members;
 use state::State;
 
-/// The committed state at one moment, shared by all readers. Reading it takes no lock and delays nobody.
+/// The committed state at one moment, shared by all readers. Reading it takes no lock.
 pub struct View {
     /// The tables.
     pub state: State,
@@ -14,7 +14,7 @@ pub struct View {
     pub index: u64,
     /// The term this member was in.
     pub term: u64,
-    /// Who belongs to the ensemble after that entry.
+    /// The membership as of `index`.
     pub members: Arc<Members>,
 }
 

@@ -1,4 +1,4 @@
-//! A member that is its whole ensemble, on a disk that is never waited for. It knows nothing of what is measured.
+//! A single-member ensemble for the benchmark. Its writes are durable at once, and its clock is simulated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,14 +42,14 @@ impl Protocol for Granting {
 pub(crate) struct Lone {
     member: Member,
     now: Now,
-    asked: u64,
+    submitted: u64,
     answered: u64,
     /// Entries that were given to the log.
     pub(crate) entries: usize,
 }
 
 impl Lone {
-    /// The member, which leads.
+    /// Starts the member, and lets it elect itself.
     pub(crate) fn new() -> Lone {
         let now = Now { nanoseconds: 1, unix_milliseconds: 1_700_000_000_000 };
         let id = NodeId(1);
@@ -69,17 +69,17 @@ impl Lone {
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Granting)];
         let member =
             Member::restore(options.of_member(false), protocols, Recovered::default(), State::new(&SPECS), now, 1);
-        let mut lone = Lone { member, now, asked: 0, answered: 0, entries: 0 };
+        let mut lone = Lone { member, now, submitted: 0, answered: 0, entries: 0 };
         lone.pass(Timing::default().election_max * 2);
         lone
     }
 
-    /// Grants so many leases from one on.
+    /// Grants `count` leases, with IDs from `first` on.
     pub(crate) fn grant(&mut self, first: i64, count: i64, time_to_live: Duration) {
         let ttl_milliseconds = u64::try_from(time_to_live.as_millis()).expect("a short time");
         let request = [first.to_le_bytes(), count.to_le_bytes(), ttl_milliseconds.to_le_bytes()].concat();
-        self.asked += 1;
-        let tag = RequestTag(self.asked);
+        self.submitted += 1;
+        let tag = RequestTag(self.submitted);
         self.step(Event::Submit {
             tag,
             protocol: PROTOCOL,
@@ -87,20 +87,20 @@ impl Lone {
             stream: StreamId::NONE,
             request: request.into(),
         });
-        assert_eq!(self.answered, self.asked, "a lone member decides at once");
+        assert_eq!(self.answered, self.submitted, "a lone member decides at once");
     }
 
-    /// The owners of these leases are heard.
+    /// Sends a keepalive for each lease.
     pub(crate) fn touch(&mut self, leases: Vec<LeaseId>) {
         self.step(Event::Touched { leases });
     }
 
-    /// How many leases ran out so far.
+    /// The number of expired leases.
     pub(crate) fn expired(&self) -> u64 {
         self.member.status().expired.values().sum()
     }
 
-    /// Lets time go on, as little at once as a member is used to.
+    /// Advances the clock in steps of 10 ms, so that the member sees no stall.
     pub(crate) fn pass(&mut self, time: Duration) {
         const STEP: Duration = Duration::from_millis(10);
         let mut left = time;
@@ -115,7 +115,7 @@ impl Lone {
         }
     }
 
-    /// One event, and all that follows from it at this moment.
+    /// Processes an event, and the events that its effects cause.
     fn step(&mut self, event: Event) {
         let mut events = vec![event];
         while let Some(event) = events.pop() {
@@ -126,8 +126,8 @@ impl Lone {
                 self.entries += write.append.len();
                 events.push(Event::Written(write.ticket));
             }
-            if let Some(order) = effects.save_snapshot {
-                events.push(Event::SnapshotWritten { meta: order.meta });
+            if let Some(request) = effects.save_snapshot {
+                events.push(Event::SnapshotWritten { meta: request.meta });
             }
             for (_, answer) in effects.answers {
                 assert!(matches!(answer, Ok(Answer::Decided(_))), "{answer:?}");

@@ -1,5 +1,5 @@
-//! Counts of all connections in a sliding window of about a minute. Closed connections stay in it, so a client that connects for
-//! each request is seen too. The time is passed in.
+//! Counts of all connections in a sliding window of about a minute. Closed connections stay in it, so a client that
+//! connects for each request is seen too. The time is passed in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,10 +13,11 @@ use crate::ProtocolId;
 pub const ACTIVITY_PERIOD: Duration = Duration::from_secs(20);
 /// The periods of the window. The last one is not over yet.
 pub const ACTIVITY_PERIODS: usize = 3;
-/// The most pairs of address and user whose closed connections are told apart. Further ones count for their protocol alone.
+/// Maximum pairs of address and user with their own counts of closed connections. Further ones share one count for each
+/// protocol.
 const CLOSED_MAX: usize = 4096;
 
-/// The window's content.
+/// The connections of the sliding window, with their counts.
 #[derive(Debug)]
 pub struct RecentActivity {
     /// Its length.
@@ -43,7 +44,7 @@ pub struct OpenConnection {
 pub struct ClosedConnections {
     /// Their protocol.
     pub protocol: ProtocolId,
-    /// `None`: those of all clients beyond the limit on this list.
+    /// The client's address. `None` for the sum of all clients beyond the limit of this list.
     pub address: Option<IpAddr>,
     /// Their user.
     pub user: Option<String>,
@@ -58,7 +59,7 @@ type ClientKey = (ProtocolId, Option<IpAddr>, Option<String>);
 /// An open connection, with its counts at the start of each period.
 type Listed = (ProtocolId, Arc<Meter>, [Counts; ACTIVITY_PERIODS]);
 
-/// All arrays have the oldest period first.
+/// The sliding window. All arrays have the oldest period first.
 pub(super) struct Connections {
     starts: [Instant; ACTIVITY_PERIODS],
     /// By the meter's ID.

@@ -1,4 +1,4 @@
-//! Counters of one client's connection. It knows no socket and no request.
+//! Counters of one client's connection.
 
 use std::any::Any;
 use std::fmt;
@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use super::{Activity, lock};
 use crate::ProtocolId;
 
-/// A longer name of a user is cut.
+/// A longer user name is truncated.
 const USER_BYTES_MAX: usize = 256;
 
-/// The counts of some connections in some time.
+/// The traffic of one or more connections during a period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Requests, with heartbeats.
+    /// Requests, including heartbeats.
     pub requests: u64,
     /// Requests that were answered with an error other than "not found".
     pub refusals: u64,
@@ -127,12 +127,12 @@ impl Meter {
         self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Some part of the connection had `before` watches, and has `now`.
+    /// Updates the total of watches when one stream of the connection goes from `before` to `now` watches.
     pub fn change_watches(&self, before: usize, now: usize) {
         self.watches.fetch_add(now as i64 - before as i64, Ordering::Relaxed);
     }
 
-    /// The client has authenticated as this user. The first user of a connection stays, and an empty name is none.
+    /// Records the authenticated user. Only the first non-empty name of a connection is kept.
     pub fn note_user(&self, user: &str) {
         if !user.is_empty() {
             self.user.get_or_init(|| user[..user.floor_char_boundary(USER_BYTES_MAX)].into());
@@ -203,7 +203,7 @@ impl Meter {
         }
     }
 
-    /// Only the first call has an effect. It must come before [`Meter::close`].
+    /// Lists this connection in `activity`. Only the first call has an effect. It must come before [`Meter::close`].
     pub(super) fn attach(self: &Arc<Meter>, protocol: ProtocolId, activity: &Arc<Activity>) {
         if self.member.set((protocol, Arc::clone(activity))).is_ok() {
             lock(&activity.connections).open(protocol, Arc::clone(self));
@@ -232,7 +232,7 @@ impl WatchCount {
         count
     }
 
-    /// Stands for this many watches from now on.
+    /// Changes the number of watches that this value counts.
     pub fn set(&mut self, watches: usize) {
         let before = std::mem::replace(&mut self.watches, watches);
         if let Some(meter) = &self.meter {
@@ -258,7 +258,8 @@ mod tests {
     #[test]
     fn watches_of_several_streams_add_up_and_end_with_them() {
         let meter = meter();
-        let [mut one, other] = [2, 3].map(|watches| WatchCount::new(Some(Arc::clone(&meter)), watches));
+        let mut one = WatchCount::new(Some(Arc::clone(&meter)), 2);
+        let other = WatchCount::new(Some(Arc::clone(&meter)), 3);
         one.set(7);
         assert_eq!(meter.watches(), 10);
         drop(other);

@@ -1,5 +1,5 @@
-//! Activity of clients: counters for each connection, and the slowest requests of the last hour. No decision depends on it, and it
-//! knows no protocol.
+//! Activity of clients: counters for each connection, and the slowest requests of the last hour. No decision depends on
+//! it.
 //!
 //! | module | job |
 //! |---|---|
@@ -98,7 +98,8 @@ impl Handle {
         WatchCount::new(self.meter().cloned(), watches)
     }
 
-    /// The counts of all connections in the last [`ACTIVITY_PERIODS`] periods. Its time grows with the number of connections.
+    /// The counts of all connections in the last [`ACTIVITY_PERIODS`] periods. Its time grows with the number of
+    /// connections.
     #[must_use]
     pub fn recent_activity(&self) -> RecentActivity {
         lock(&self.shared().activity.connections).read(Instant::now())
@@ -110,7 +111,7 @@ impl Handle {
         std::iter::successors(next(first), move |meter| next(meter.id.checked_add(1)?))
     }
 
-    /// Their number.
+    /// The number of open connections of a protocol.
     #[must_use]
     pub fn connection_count(&self, protocol: ProtocolId) -> usize {
         lock(&self.shared().activity.connections).count(protocol)

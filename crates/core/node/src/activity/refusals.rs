@@ -1,4 +1,4 @@
-//! Refusals of clients by limits, for `conclave status`: some clients hide them from their applications. Refuses nothing.
+//! Counts of the requests that limits have refused, for `conclave status`. Some client libraries hide these errors.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use super::{Meter, lock};
 use crate::{Failure, Handle, ProtocolId, Reason};
 
-/// A limit is a problem for this time after its last refusal.
+/// The status reports a limit for this time after its last refusal.
 const RECENT: Duration = Duration::from_secs(3600);
-/// The most limits of one record. Their names come from the program, which has fewer.
+/// Maximum limits for each protocol. Their names are constants of the program, which has fewer.
 const LIMITS_MAX: usize = 128;
 /// The most clients that are kept for one limit.
 const CLIENTS_MAX: usize = 3;
-/// An error names its limit within this length.
+/// Only this many bytes of an error are searched for a limit's key.
 const ERROR_BYTES_MAX: usize = 4096;
 
 /// The refusals by one limit.
@@ -22,7 +22,7 @@ const ERROR_BYTES_MAX: usize = 4096;
 pub struct LimitRefusal {
     /// The configuration key, or a phrase with spaces for a limit without a key.
     pub limit: String,
-    /// The refusals since the last hour without one.
+    /// The recent refusals. The count restarts after an hour without a refusal.
     pub count: u64,
     /// The refusals since the member's start.
     pub total: u64,
@@ -81,8 +81,8 @@ impl LimitRefusals {
 }
 
 impl Meter {
-    /// A limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as "the fixed limit of 128 keys".
-    /// It never holds a client's text. Bytes of another protocol are no refusal.
+    /// A limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as "the fixed
+    /// limit of 128 keys". It never holds a client's text. Bytes of another protocol are no refusal.
     ///
     /// The call has no effect before [`Handle::track`].
     pub fn note_limit(&self, limit: &str) {
@@ -112,7 +112,8 @@ impl Handle {
         }
     }
 
-    /// Notes the first of `keys` that an error names. It suits protocols whose leader replies with the text of the error.
+    /// Notes the first of `keys` that an error names. It suits protocols whose leader replies with the text of the
+    /// error.
     pub fn note_limit_in(&self, error: &str, keys: &[&str]) {
         let error = &error[..error.floor_char_boundary(ERROR_BYTES_MAX)];
         if let Some(key) = keys.iter().find(|key| error.contains(**key)) {
@@ -126,7 +127,7 @@ impl Handle {
         lock(&self.shared().activity.refusals).values().flat_map(LimitRefusals::read).collect()
     }
 
-    /// The same for one protocol.
+    /// [`Handle::limit_refusals`] for one protocol.
     #[must_use]
     pub fn limit_refusals_of(&self, protocol: ProtocolId) -> Vec<LimitRefusal> {
         lock(&self.shared().activity.refusals).get(&protocol).map(LimitRefusals::read).unwrap_or_default()

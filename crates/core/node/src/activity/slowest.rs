@@ -1,6 +1,7 @@
 //! A list of the slowest items of the last hour, in bounded memory. The time is passed in.
 //!
-//! Each ten minutes keep their own slowest items. So one bad minute hides nothing that follows once it has left the hour.
+//! Each period of ten minutes has its own list. So when a burst of very slow items expires, later items are still
+//! there.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ const PERIOD: Duration = Duration::from_secs(600);
 type Period<T> = BTreeMap<(Duration, u64), (Instant, T)>;
 
 pub(super) struct Slowest<T> {
-    /// With their starts, the oldest first. Never empty.
+    /// The periods with their start times, the oldest first. Never empty.
     periods: VecDeque<(Instant, Period<T>)>,
     serial: u64,
 }
@@ -25,7 +26,7 @@ impl<T: Clone> Slowest<T> {
         Slowest { periods: VecDeque::from([(now, Period::new())]), serial: 0 }
     }
 
-    /// Keeps an item that ended `now`, if it is among the slowest. Only then is it made.
+    /// Keeps an item that ended `now`, if it is among the slowest. `item` is called only then.
     pub(super) fn offer(&mut self, now: Instant, took: Duration, item: impl FnOnce() -> T) {
         if self.periods.back().is_none_or(|(start, _)| now.saturating_duration_since(*start) >= PERIOD) {
             self.periods.retain(|(start, _)| now.saturating_duration_since(*start) < HOUR + PERIOD);
@@ -40,7 +41,7 @@ impl<T: Clone> Slowest<T> {
         items.insert((took, self.serial), (now, item()));
     }
 
-    /// The slowest first.
+    /// The items of the last hour, the slowest first.
     pub(super) fn read(&self, now: Instant) -> Vec<T> {
         let all = self.periods.iter().flat_map(|(_, items)| items);
         let mut recent: Vec<_> = all.filter(|(_, (ended, _))| now.saturating_duration_since(*ended) < HOUR).collect();

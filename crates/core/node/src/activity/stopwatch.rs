@@ -1,4 +1,4 @@
-//! Times one request of a client, and lists it with its stages if it is slow. It knows the request only by the protocol's name for it.
+//! Timing of a client's request. A slow request is listed with the duration of each stage.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,15 +8,15 @@ use std::time::{Duration, Instant, SystemTime};
 use super::{Meter, lock};
 use crate::{Failure, ProtocolId};
 
-/// A longer subject is cut. The subject is copied for each request, so it needs no allocation.
+/// A longer subject is truncated. The fixed size avoids an allocation for each request.
 const SUBJECT_BYTES_MAX: usize = 160;
 
-/// The name of a request, and the key that it is about. It never holds a value or a secret.
+/// The name of a request, and its *subject*: the key that it is about. It never holds a value or a secret.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
     name: Name,
     subject: [u8; SUBJECT_BYTES_MAX],
-    /// The length before the cut.
+    /// The subject's length before truncation.
     subject_bytes: usize,
 }
 
@@ -69,12 +69,13 @@ impl Operation {
     }
 }
 
-/// The stages of a request, as the member with its client sees them.
+/// The durations of a request's stages, measured on the member that the client is connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestStages {
     /// In this member's queues, or without a leader.
     pub waiting: Duration,
-    /// From forwarding to the leader's response. The [`EntryTrace`](crate::EntryTrace) of the leader divides it further.
+    /// From forwarding to the leader's response. The [`EntryTrace`](crate::EntryTrace) of the leader divides it
+    /// further.
     pub leader: Duration,
     /// Until this member had applied the entry.
     pub applying: Duration,
@@ -84,7 +85,7 @@ pub struct RequestStages {
     pub sending: Duration,
 }
 
-/// The end of a slow request.
+/// The outcome of a slow request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SlowOutcome {
     /// The protocol answered, perhaps with a refusal of its own.
@@ -118,13 +119,13 @@ pub struct SlowRequest {
     pub entry: Option<(u64, u64)>,
 }
 
-/// A [`member::RequestTrace`] in the time of the machine.
+/// A [`member::RequestTrace`], converted to instants.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     pub(crate) entry: Option<(u64, u64)>,
     pub(crate) sent: Option<Instant>,
     pub(crate) responded: Option<Instant>,
-    /// The core thread handed the answer over.
+    /// The time at which the event loop sent the reply to the client's task.
     pub(crate) completed: Instant,
 }
 
@@ -146,7 +147,7 @@ impl Progress {
     }
 }
 
-/// A request that waits for the member.
+/// The timer of one pending request.
 pub(crate) struct Stopwatch {
     meter: Arc<Meter>,
     began: Instant,
@@ -162,7 +163,8 @@ impl Stopwatch {
         Box::new(Stopwatch { meter, began, is_write, operation })
     }
 
-    /// The connection takes the answer. Without `progress` the member was quick, so the request waited for a thread.
+    /// Ends the timing when the connection takes the reply. Without `progress` the member was quick, so all time counts
+    /// as waiting.
     pub(crate) fn stop(&self, failure: Option<&Failure>, progress: Option<&Progress>) {
         if let Some(failure) = failure {
             self.meter.note_failure(failure);
@@ -202,7 +204,8 @@ impl Stopwatch {
 }
 
 impl Meter {
-    /// Lists a read that ends now, if it was slow. It waited for the leader from `began` until `confirmed`, and then read the state.
+    /// Lists a read that ends now, if it was slow. It waited for the leader from `began` until `confirmed`, and then
+    /// read the state.
     pub fn note_read(&self, began: Instant, confirmed: Instant, operation: impl FnOnce() -> Operation) {
         let ended = Instant::now();
         self.offer(ended, ended.saturating_duration_since(began), |request| SlowRequest {
@@ -216,7 +219,7 @@ impl Meter {
         });
     }
 
-    /// `complete` gets a request with the fields that the connection knows.
+    /// Lists a request if it was slow. `complete` adds the fields that the connection does not know.
     fn offer(&self, ended: Instant, took: Duration, complete: impl FnOnce(SlowRequest) -> SlowRequest) {
         let Some((protocol, activity)) = self.member.get().filter(|(_, activity)| took >= activity.threshold) else {
             return;

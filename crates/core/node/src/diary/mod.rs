@@ -1,10 +1,11 @@
-//! The diary's files: two, of bounded size; when the newer one is full it takes the place of the older. It may not
-//! know what the entries mean.
+//! Storage of the diary: a member's local record of elections, faults and repairs.
 //!
-//! One line per entry, JSON, whose last field is a checksum of the line before it:
-//! `{"unix_milliseconds":…,"check":"1a2b3c4d"}`. A line that does not fit its checksum (torn by a crash, rotten) is
-//! passed over and counted. Lines that cannot be written, on a full disk for example, stay in memory until they can, and
-//! are read from there; only what does not fit there either is lost. Nobody waits for a diary.
+//! There are two files of bounded size. When the newer file is full, it replaces the older one. Each entry is one line
+//! of JSON, whose last field is a checksum of the rest: `{"unix_milliseconds":…,"check":"1a2b3c4d"}`. Readers skip and
+//! count lines with a wrong checksum.
+//!
+//! A thread of its own writes the files. Lines that cannot be written, for example on a full disk, wait in a bounded
+//! buffer, where readers see them too.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -25,23 +26,22 @@ mod tests;
 pub const DIARY_FOLDER: &str = "diary";
 const NEWER: &str = "diary.jsonl";
 const OLDER: &str = "diary-older.jsonl";
-/// Bytes of one file.
+/// Maximum size of one file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// Bytes of one line; an entry of more is lost.
+/// Maximum size of one line. A larger entry is dropped.
 const LINE_BYTES_MAX: usize = 64 * 1024;
-/// Entries that wait to be written; more are lost.
+/// Maximum number of entries in the writer's queue. Further entries are dropped.
 const WAITING_MAX: usize = 1024;
-/// Bytes of lines that stay in memory until they can be written; of more the oldest are lost.
+/// Maximum size of the lines that wait after a failed write. Beyond it, the oldest lines are dropped.
 const UNWRITTEN_BYTES_MAX: usize = 256 * 1024;
-/// Synced when nothing was written for so long: a diary's sync must not hold up that of the log during an election.
+/// Idle time before a sync. An immediate sync would delay the log's syncs during an election.
 const SYNC_AFTER: Duration = Duration::from_secs(1);
-/// How long a member that must stop waits for its last entry to be written.
+/// Timeout for writing the queued entries, before a read or a fatal stop.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 const CHECK: &str = ",\"check\":\"";
 const CHECK_BYTES: usize = CHECK.len() + 10;
 
-/// Reads the diary of the member with this data folder, be it running or not. A member that never wrote one has an
-/// empty one.
+/// Reads the diary in a data folder, also while its member runs. A missing diary counts as empty.
 ///
 /// # Errors
 /// The folder or a file cannot be read.
@@ -73,8 +73,7 @@ fn read(storage: &mut impl Storage) -> io::Result<Diary> {
     Ok(diary)
 }
 
-/// Copies the diary of one data folder into another and writes an entry behind it: for a member that goes on in a new
-/// folder.
+/// Copies the diary to another data folder and appends `entry`, for a member that continues in that folder.
 ///
 /// # Errors
 /// A file cannot be read or written.
@@ -110,7 +109,7 @@ fn decode(line: &[u8]) -> Option<DiaryEntry> {
 /// The files, open for writing.
 struct Files<S: Storage> {
     storage: S,
-    /// The newer file, and where the next line goes.
+    /// The newer file, and the offset of the next line.
     file: Option<(S::File, u64)>,
     unsynced: bool,
     /// Whole lines that could not be written yet, oldest first.
@@ -122,8 +121,8 @@ impl<S: Storage> Files<S> {
         Files { storage, file: None, unsynced: false, unwritten: VecDeque::new() }
     }
 
-    /// Writes this line behind all that could not be written before it, as far as that can be done now. Tells how many
-    /// lines were lost for want of memory.
+    /// Queues a line, and tries to write all queued lines. Returns the number of lines that the buffer dropped, and the
+    /// result of the write.
     fn add(&mut self, line: Vec<u8>) -> (u64, io::Result<()>) {
         self.unwritten.push_back(line);
         let written = self.catch_up();
@@ -135,7 +134,7 @@ impl<S: Storage> Files<S> {
         (lost, written)
     }
 
-    /// Writes what could not be written before.
+    /// Writes the queued lines, up to the first error.
     fn catch_up(&mut self) -> io::Result<()> {
         while let Some(line) = self.unwritten.pop_front() {
             if let Err(problem) = self.write(&line) {
@@ -146,7 +145,7 @@ impl<S: Storage> Files<S> {
         Ok(())
     }
 
-    /// Reads the whole diary, also what is in memory alone.
+    /// Reads the files, followed by the unwritten lines.
     fn read(&mut self) -> io::Result<Diary> {
         let mut diary = read(&mut self.storage)?;
         diary.entries.extend(self.unwritten.iter().filter_map(|line| decode(line.trim_ascii_end())));
@@ -162,14 +161,14 @@ impl<S: Storage> Files<S> {
         crash_site("diary.before-write");
         let written = self.storage.write_at(&file, at, &[IoSlice::new(line)]);
         crash_site("diary.after-write");
-        // What an error left of this line is overwritten by the next.
+        // After an error, the next write overwrites the partial line.
         let next = if written.is_ok() { at + line.len() as u64 } else { at };
         self.unsynced |= written.is_ok();
         self.file = Some((file, next));
         written
     }
 
-    /// Continues the file of an earlier life, on a line of its own.
+    /// Opens the newer file for `needed` more bytes. A torn last line gets a line break first.
     fn open(&mut self, needed: u64) -> io::Result<(S::File, u64)> {
         let file = match self.storage.open(NEWER) {
             Err(missing) if missing.kind() == io::ErrorKind::NotFound => return Ok((self.storage.create(NEWER)?, 0)),
@@ -215,81 +214,81 @@ impl<S: Storage> Files<S> {
     }
 }
 
-/// A diary for its readers: the files belong to whoever holds the lock.
+/// The diary's files, shared by the readers and the writer's thread.
 #[derive(Clone)]
 pub(crate) struct DiaryStore {
-    /// Without one if the folder could not be opened: then there is nothing to read.
+    /// `None` if the folder could not be opened.
     files: Option<Arc<Mutex<Files<Folder>>>>,
-    orders: SyncSender<Order>,
+    commands: SyncSender<Command>,
 }
 
-/// What the core thread writes with. It never waits for the disk.
+/// The event loop's end of the queue of entries.
 pub(crate) struct DiarySender {
-    orders: SyncSender<Order>,
+    commands: SyncSender<Command>,
 }
 
-enum Order {
+enum Command {
     Entry(Box<DiaryEntry>),
-    /// Tell when all before this is written.
+    /// Signal when all earlier entries are written.
     Flush(SyncSender<()>),
-    /// Nothing comes after this.
+    /// End the writer's thread.
     End,
 }
 
-/// What the diary's thread works off.
-pub(crate) struct Orders(Receiver<Order>);
+/// The writer's end of the queue.
+pub(crate) struct Commands(Receiver<Command>);
 
-/// Opens the diary in this data folder. A member whose diary cannot be opened lives without.
-pub(crate) fn open(data: &Path) -> (DiaryStore, DiarySender, Orders) {
+/// Opens the diary in this data folder. If that fails, the member runs without a diary.
+pub(crate) fn open(data: &Path) -> (DiaryStore, DiarySender, Commands) {
     let folder = Folder::open(&data.join(DIARY_FOLDER));
     if let Err(problem) = &folder {
         warn!("cannot open the diary: {problem}");
     }
     let files = folder.ok().map(|folder| Arc::new(Mutex::new(Files::new(folder))));
-    let (orders, receiver) = sync_channel(WAITING_MAX);
-    (DiaryStore { files, orders: orders.clone() }, DiarySender { orders }, Orders(receiver))
+    let (commands, receiver) = sync_channel(WAITING_MAX);
+    (DiaryStore { files, commands: commands.clone() }, DiarySender { commands }, Commands(receiver))
 }
 
 impl DiarySender {
-    /// Writes this down soon, if there is room for it.
+    /// Queues an entry without blocking. The entry is dropped if the queue is full.
     pub(crate) fn write(&self, entry: DiaryEntry) {
-        if self.orders.try_send(Order::Entry(entry.into())).is_err() {
+        if self.commands.try_send(Command::Entry(entry.into())).is_err() {
             warn!("diary entry dropped: {WAITING_MAX} entries wait for the disk");
         }
     }
 
-    /// Returns when all is written, or not in time.
+    /// See [`flush`].
     pub(crate) fn flush(&self) {
-        flush(&self.orders);
+        flush(&self.commands);
     }
 }
 
 impl Drop for DiarySender {
     fn drop(&mut self) {
-        // Its thread may have ended before.
-        let _ = self.orders.send(Order::End);
+        // The writer's thread may have ended already.
+        let _ = self.commands.send(Command::End);
     }
 }
 
-/// Returns when all that was written before is in the files, or not in time.
-fn flush(orders: &SyncSender<Order>) {
+/// Waits until all queued entries are written, for at most [`FLUSH_TIMEOUT`].
+fn flush(commands: &SyncSender<Command>) {
     let (done, wait) = sync_channel(1);
-    if orders.try_send(Order::Flush(done)).is_ok() {
-        // In time or not: what is in the files is what there is.
+    if commands.try_send(Command::Flush(done)).is_ok() {
+        // After a timeout, the caller continues with the entries that are written so far.
         let _ = wait.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
 impl DiaryStore {
-    /// Works off what the core thread wants written down, until it is gone.
-    pub(crate) fn keep(&self, orders: &Orders) {
+    /// The writer's thread: writes entries until the [`DiarySender`] is dropped.
+    pub(crate) fn run_writer(&self, commands: &Commands) {
         let Some(files) = &self.files else { return };
-        keep(files, orders, SYNC_AFTER);
+        run_writer(files, commands, SYNC_AFTER);
     }
 
     /// Reads the whole diary, up to this moment. Waits for the disk.
     pub(crate) fn read(&self) -> io::Result<Diary> {
-        flush(&self.orders);
+        flush(&self.commands);
         self.files.as_ref().map_or_else(|| Ok(Diary::default()), |files| lock(files).read())
     }
 }
@@ -298,25 +297,25 @@ fn lock<S: Storage>(files: &Mutex<Files<S>>) -> MutexGuard<'_, Files<S>> {
     files.lock().expect("no holder of the diary's files panics")
 }
 
-fn keep<S: Storage>(files: &Mutex<Files<S>>, orders: &Orders, sync_after: Duration) {
-    let mut trouble = FailureLog::default();
+fn run_writer<S: Storage>(files: &Mutex<Files<S>>, commands: &Commands, sync_after: Duration) {
+    let mut failures = FailureLog::default();
     loop {
-        match orders.0.recv_timeout(sync_after) {
-            Ok(Order::Entry(entry)) => {
+        match commands.0.recv_timeout(sync_after) {
+            Ok(Command::Entry(entry)) => {
                 let Some(line) = encode(&entry) else {
                     warn!("diary entry dropped: it exceeds {LINE_BYTES_MAX} bytes");
                     continue;
                 };
                 let (lost, written) = lock(files).add(line);
-                trouble.lost += lost;
-                trouble.note(written);
+                failures.lost += lost;
+                failures.note(written);
             }
-            Ok(Order::Flush(done)) => {
-                // Nobody may be waiting any more.
+            Ok(Command::Flush(done)) => {
+                // The caller may have timed out.
                 let _ = done.try_send(());
             }
-            Err(RecvTimeoutError::Timeout) => trouble.note(catch_up_and_sync(files)),
-            Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => return trouble.note(catch_up_and_sync(files)),
+            Err(RecvTimeoutError::Timeout) => failures.note(catch_up_and_sync(files)),
+            Ok(Command::End) | Err(RecvTimeoutError::Disconnected) => return failures.note(catch_up_and_sync(files)),
         }
     }
 }
@@ -327,23 +326,23 @@ fn catch_up_and_sync<S: Storage>(files: &Mutex<Files<S>>) -> io::Result<()> {
     files.sync()
 }
 
-/// Says once that the diary cannot be written, and once that it can again.
+/// Logs one warning when writes begin to fail, and one when they succeed again.
 #[derive(Default)]
 struct FailureLog {
-    lasts: bool,
+    is_failing: bool,
     lost: u64,
 }
 
 impl FailureLog {
     fn note(&mut self, outcome: io::Result<()>) {
         match outcome {
-            Ok(()) if self.lasts => {
+            Ok(()) if self.is_failing => {
                 warn!("diary writable again; {} entries dropped", self.lost);
                 *self = FailureLog::default();
             }
-            Err(problem) if !self.lasts => {
+            Err(problem) if !self.is_failing => {
                 warn!("cannot write the diary: {problem}. The newest entries are only in memory");
-                self.lasts = true;
+                self.is_failing = true;
             }
             _ => {}
         }

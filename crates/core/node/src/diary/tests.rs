@@ -88,7 +88,7 @@ fn the_files_are_bounded_and_the_newest_entries_are_kept() {
     for number in 10_000..10_000 + count {
         write(&mut files, number);
         if number % 5_000 == 0 {
-            // Started anew in between.
+            // Simulate a restart.
             files = Files::new(storage.kill());
         }
     }
@@ -107,11 +107,11 @@ fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_
     let storage = MemoryStorage::new();
     let files = Mutex::new(Files::new(storage.kill()));
     let keep_all = |numbers: std::ops::RangeInclusive<u64>| {
-        let (orders, receiver) = sync_channel(WAITING_MAX);
-        let diary_sender = DiarySender { orders };
+        let (commands, receiver) = sync_channel(WAITING_MAX);
+        let diary_sender = DiarySender { commands };
         numbers.for_each(|number| diary_sender.write(entry(number)));
         drop(diary_sender);
-        keep(&files, &Orders(receiver), SYNC_AFTER);
+        run_writer(&files, &Commands(receiver), SYNC_AFTER);
     };
     let read_all = || lock(&files).read().expect("reads").entries.iter().map(|entry| entry.unix_milliseconds).collect();
     keep_all(1..=2);
@@ -128,7 +128,7 @@ fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_
 }
 
 #[test]
-fn of_what_cannot_be_written_for_long_the_newest_is_kept() {
+fn the_buffer_of_unwritten_lines_keeps_the_newest() {
     let mut files = Files::new(MemoryStorage::new().kill());
     files.storage.set_capacity(Some(0));
     let length = encode(&entry(10_000)).expect("is short").len();
@@ -148,19 +148,19 @@ fn of_what_cannot_be_written_for_long_the_newest_is_kept() {
 }
 
 #[test]
-fn last_words_are_written_before_the_flush_returns() {
+fn queued_entries_are_written_before_the_flush_returns() {
     let storage = MemoryStorage::new();
     let files = Mutex::new(Files::new(storage.kill()));
-    let (orders, receiver) = sync_channel(WAITING_MAX);
+    let (commands, receiver) = sync_channel(WAITING_MAX);
     let (done, wait) = channel();
     std::thread::scope(|scope| {
         let files = &files;
-        scope.spawn(move || keep(files, &Orders(receiver), SYNC_AFTER));
-        let diary_sender = DiarySender { orders };
+        scope.spawn(move || run_writer(files, &Commands(receiver), SYNC_AFTER));
+        let diary_sender = DiarySender { commands };
         diary_sender.write(entry(1));
-        // As a flush does, but however long it takes.
+        // A flush without its timeout.
         let (flushed, all_written) = sync_channel(1);
-        diary_sender.orders.send(Order::Flush(flushed)).expect("somebody keeps the diary");
+        diary_sender.commands.send(Command::Flush(flushed)).expect("somebody keeps the diary");
         all_written.recv().expect("it says when");
         done.send(numbers(&mut lock(files).storage).0).expect("is received");
     });

@@ -1,4 +1,4 @@
-//! Index of watches that keep a digest in place of their key, so that a long key takes no memory. It does not know how digests are made.
+//! Index of watches that keep a digest in place of their key, so that a long key takes no memory.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use state::TableId;
 
 use super::mailbox::MailboxId;
 
-/// Gives the digest of a row's key.
+/// Returns the digest of a row's key.
 pub(super) type DigestOf = fn(TableId, &[u8]) -> u64;
 
-/// Such watches of one protocol.
+/// The digest watches of one protocol.
 #[derive(Default)]
 pub(super) struct DigestIndex {
     digest_of: Option<DigestOf>,
-    /// A bit for each table of a watch.
+    /// The watched tables as a bit set, by digest and mailbox.
     watches: BTreeMap<(u64, MailboxId), u16>,
     /// A bit for each table that ever had a watch.
     tables: u16,
@@ -44,13 +44,13 @@ impl DigestIndex {
         self.watches.remove(&(digest, mailbox));
     }
 
-    /// Tells the mailbox and the token of each watch of this row.
-    pub(super) fn matching(&self, table: TableId, key: &[u8], mut tell: impl FnMut(MailboxId, u64)) {
+    /// Calls `visit` with the mailbox and the token of each watch that matches this row.
+    pub(super) fn matching(&self, table: TableId, key: &[u8], mut visit: impl FnMut(MailboxId, u64)) {
         let Some(digest_of) = self.digest_of.filter(|_| self.may_have_table(table)) else { return };
         let digest = digest_of(table, key);
         for (&(_, mailbox), &bits) in self.watches.range((digest, MailboxId::MIN)..=(digest, MailboxId::MAX)) {
             if bits & bit(table) != 0 {
-                tell(mailbox, digest);
+                visit(mailbox, digest);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Reads the feed of one protocol for its watchers, in bounded steps. It does not know on which thread it runs.
+//! The dispatcher: reads one protocol's change feed in bounded steps, and fills the mailboxes.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -10,17 +10,17 @@ use super::guard::{Guards, Unguarded};
 use super::notice::Held;
 use super::registry::{Capacity, Due, Registry};
 
-/// How many states a dispatcher keeps that have what the newest has let go. Each is there for one compaction that came while it
-/// was behind; if it is behind for more of them, watches lose their places.
+/// Maximum states in [`Dispatcher::bridge`], one for each compaction while the dispatcher lags. After more compactions,
+/// its watches are lost.
 const BRIDGE_STATES: usize = 16;
 
-/// Changes that the core thread looks at, to find that no watch is concerned.
+/// Maximum changes that the event loop examines in [`Dispatcher::pass`].
 const PASSED_MAX: usize = 256;
 
 /// The work of one step: a change counts one, and so does each watch that it concerns.
 pub(super) const STEP_WORK: usize = 8192;
 
-/// What a step does with a revision that alone takes more than [`STEP_WORK`].
+/// The treatment of a revision that alone exceeds [`STEP_WORK`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LargeRevision {
     /// The step ends before it.
@@ -31,13 +31,13 @@ pub(super) enum LargeRevision {
 
 /// The hub's part for one protocol.
 pub(super) struct Dispatcher {
-    /// Names the protocol.
+    /// The protocol's first table, which selects its change feed.
     table: TableId,
     registry: Mutex<Registry>,
     pub(super) held: Held,
     pub(super) guards: OnceLock<Guards>,
     dispatched: watch::Sender<u64>,
-    /// Earlier states that have changes which the newest one has let go, and which may not be handed out yet.
+    /// Earlier states with undispatched changes that the newest state has compacted.
     bridge: Mutex<VecDeque<State>>,
 }
 
@@ -81,12 +81,12 @@ impl Dispatcher {
         true
     }
 
-    /// Hands out everything that `view` knows. Watches can be set between the steps.
+    /// Delivers all changes up to the revision of `view`. Watches can be added between the steps.
     pub(super) fn dispatch_all(&self, view: &State) {
         while !self.step(view, LargeRevision::Finish) {}
     }
 
-    /// Hands out whole revisions, until the work of a step is done. Says whether that was everything that `view` knows.
+    /// Delivers whole revisions, for about [`STEP_WORK`]. Returns whether it has reached the revision of `view`.
     pub(super) fn step(&self, view: &State, large: LargeRevision) -> bool {
         let mut work = 0;
         let next = || self.lock_bridge().pop_front();
@@ -108,7 +108,7 @@ impl Dispatcher {
         }
         let stopped_at = match view.changes_left_of(self.table, from) {
             Some(changes) => deliver(&mut registry, changes, unguarded, large, work),
-            // The history was given back under the hub, or replaced by a snapshot: nobody's place is sure any more.
+            // A compaction or a snapshot has removed undispatched changes, so any watch may have missed some.
             None => {
                 registry.lose_all(from);
                 None
@@ -121,13 +121,13 @@ impl Dispatcher {
         stopped_at.is_none()
     }
 
-    /// Wakes those who wait for the changes up to this revision.
+    /// Wakes the tasks that wait for the changes up to this revision.
     pub(super) fn announce(&self, revision: u64) {
         self.dispatched
             .send_if_modified(|dispatched| std::mem::replace(dispatched, revision.max(*dispatched)) < revision);
     }
 
-    /// Resolves when every change up to `revision` is handed out.
+    /// Resolves when every change up to `revision` is delivered.
     pub(super) async fn settled(&self, revision: u64) {
         // The sender lives in `self`: the wait can only end by the revision.
         let _ = self.dispatched.subscribe().wait_for(|&dispatched| dispatched >= revision).await;
@@ -138,7 +138,7 @@ impl Dispatcher {
     }
 }
 
-/// Puts changes into the mailboxes, and adds to `work`. Gives the first revision that it left, if it left one.
+/// Puts changes into the mailboxes, and adds to `work`. If it stops early, it returns the first undelivered revision.
 fn deliver(
     registry: &mut Registry,
     mut changes: Changes<'_>,

@@ -1,7 +1,7 @@
-//! Guards of changes: rows that say which clients may learn of a change. It does not know what a guard means.
+//! Guards of changes: rows, such as access lists, that decide which clients may see a change.
 //!
-//! A notice carries its guard as it was at that change, in the middle of the transaction. So a watcher needs no history, however late
-//! it reads its mailbox.
+//! A notice carries its guard as it was at that change, in the middle of the transaction. So a watcher needs no
+//! history, however late it reads its mailbox.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -10,7 +10,7 @@ use state::{Change, ChangeRef, Row, State, TableId};
 
 use super::Notice;
 
-/// The place of a protocol's guards.
+/// The description of where a protocol stores its guards.
 #[derive(Clone, Copy)]
 pub struct Guards {
     /// Their table, with [`state::History::Kept`].

@@ -1,4 +1,6 @@
-//! The queue of one connection or watch stream. It does not know the other mailboxes.
+//! Mailboxes: the bounded queue of changes for one connection or watch stream.
+//!
+//! The owner names each watch by a *token*. A watch whose changes do not fit is *lost*: see [`Delivery::Lost`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -12,44 +14,45 @@ use super::registry::{Capacity, Registry};
 use super::{Guards, Hub, Notice, groups};
 use crate::cutoff::{Cutoff, last_view};
 
-/// What a change takes for each watch that it concerns: its place in a list that grows by doubling.
+/// The memory of one change for one watch: an item of a list that grows by doubling.
 const WATCH_BYTES: usize = 32;
 
-/// What a delivery takes beside its changes.
+/// The memory of a delivery without its changes.
 const DELIVERY_BYTES: usize = 96;
 
-/// Watches that a closing mailbox ends at once. The hub's task may be waiting for the same lock.
+/// Watches that a dropped mailbox removes before it releases the lock, for which the hub's task may be waiting.
 const CLOSED_AT_ONCE: usize = 1024;
 
-/// What arrives in a [`Mailbox`].
+/// An item of a [`Mailbox`].
 #[derive(Clone, Debug)]
 pub enum Delivery {
-    /// All changes of one revision and protocol that concern this box, in order. A change that concerns several watches of the
-    /// box stands here once for each.
+    /// All matching changes of one revision and protocol, in order. A change appears once for each watch that it
+    /// matches.
     Changes {
         /// The revision.
         revision: u64,
-        /// Which watch, and what changed: the same [`Notice`] for every watch of every box.
+        /// The watch's token, and the change. Watches and mailboxes share the [`Notice`].
         changes: Vec<(u64, Arc<Notice>)>,
     },
-    /// The watch lost its place and has ended: its owner reads on in history from this revision and watches anew. One large
-    /// revision is enough for that, however fast the owner reads.
+    /// The watch has missed changes and has ended. Its owner watches again, and reads the gap from the history. One
+    /// large revision can cause this, however fast the owner reads.
     Lost {
-        /// Which watch.
+        /// The watch's token.
         token: u64,
         /// The first revision that was not delivered to it.
         from_revision: u64,
     },
 }
 
-/// From where on a new watch is served live.
+/// The result of adding a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watched {
-    /// Changes of this revision and later arrive in the box; earlier ones are read from `view().changes_of(…)`.
+    /// Changes of this revision and later arrive in the mailbox; earlier ones are read from `view().changes_of(…)`.
     pub live_from: u64,
 }
 
-/// Names a mailbox. The lowest bit says whether it takes large values, so that the index of watches needs no room for that.
+/// Names a mailbox. The lowest bit says whether it takes large values, so that the index of watches needs no room for
+/// that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct MailboxId(u64);
 
@@ -66,12 +69,12 @@ impl MailboxId {
 #[derive(Default)]
 pub(super) struct Batch {
     changes: Vec<(u64, Arc<Notice>)>,
-    /// Each notice counts once.
+    /// The memory of the notices. Each counts once, however many watches it matches.
     notice_bytes: usize,
 }
 
 impl Batch {
-    /// Adds a change for one watch. Gives by how much [`Batch::list_bytes`] grew.
+    /// Adds a change for one watch. Returns by how much [`Batch::list_bytes`] grew.
     pub(super) fn push(&mut self, token: u64, notice: &Arc<Notice>) -> usize {
         let before = self.list_bytes();
         if self.changes.last().is_none_or(|(_, last)| !Arc::ptr_eq(last, notice)) {
@@ -81,7 +84,7 @@ impl Batch {
         self.list_bytes() - before
     }
 
-    /// What it takes without the notices, which other mailboxes may share.
+    /// The batch's memory without the notices, which other mailboxes may share.
     pub(super) fn list_bytes(&self) -> usize {
         if self.changes.is_empty() { 0 } else { DELIVERY_BYTES + self.changes.len() * WATCH_BYTES }
     }
@@ -90,12 +93,12 @@ impl Batch {
         self.list_bytes() + self.notice_bytes
     }
 
-    /// The token of each of its watches, with this revision.
-    pub(super) fn places(self, revision: u64) -> BTreeMap<u64, u64> {
-        let mut places = BTreeMap::new();
+    /// Discards the batch, and maps the token of each of its watches to `revision`.
+    pub(super) fn resume_points(self, revision: u64) -> BTreeMap<u64, u64> {
+        let mut resume_points = BTreeMap::new();
         // `collect` would sort a copy of the whole list first.
-        places.extend(self.changes.into_iter().map(|(token, _)| (token, revision)));
-        places
+        resume_points.extend(self.changes.into_iter().map(|(token, _)| (token, revision)));
+        resume_points
     }
 }
 
@@ -115,7 +118,7 @@ struct Content {
     items: VecDeque<Item>,
     changes: usize,
     bytes: usize,
-    /// The reader, if it found no item. The next item takes it out.
+    /// The waker of a reader that found the queue empty.
     reader: Option<Waker>,
 }
 
@@ -135,7 +138,8 @@ impl Queue {
         self.lock().bytes
     }
 
-    /// Adds a batch, or gives it back if there is no room. In an empty queue only its bytes count. The caller wakes the reader that it gets.
+    /// Adds a batch, and returns the reader that the caller must wake. A batch that does not fit is returned as the
+    /// error. An empty queue applies only the limit on bytes.
     pub(super) fn push(
         &self,
         group: usize,
@@ -155,16 +159,17 @@ impl Queue {
         Ok(content.reader.take())
     }
 
-    /// Tells watches, by their tokens, from which revision on they read history.
-    pub(super) fn push_lost(&self, places: impl Iterator<Item = (u64, u64)>) {
+    /// Queues a [`Delivery::Lost`] for each pair of token and first missed revision.
+    pub(super) fn push_lost(&self, resume_points: impl Iterator<Item = (u64, u64)>) {
         let mut content = self.lock();
-        content.items.extend(places.map(|(token, from_revision)| Item::Lost { token, from_revision }));
+        content.items.extend(resume_points.map(|(token, from_revision)| Item::Lost { token, from_revision }));
         wake(content);
     }
 
-    /// Takes back all changes of a protocol. Their watches are added to `places`, and all of those are told that they lost their
-    /// places. That is one step for the reader, who must not find the queue empty in between. Gives the freed list bytes.
-    pub(super) fn withdraw(&self, of_group: usize, places: &mut BTreeMap<u64, u64>) -> usize {
+    /// Replaces all queued changes of a protocol by [`Delivery::Lost`], and returns the freed list bytes.
+    /// `resume_points` maps tokens to their first missed revision, and gains the affected watches. All happens under
+    /// one lock, because the reader must not find the queue empty in between.
+    pub(super) fn withdraw(&self, of_group: usize, resume_points: &mut BTreeMap<u64, u64>) -> usize {
         let mut content = self.lock();
         let mut freed = 0;
         for item in std::mem::take(&mut content.items) {
@@ -173,16 +178,19 @@ impl Queue {
                     content.subtract(&batch);
                     freed += batch.list_bytes();
                     for (token, _) in batch.changes {
-                        places.entry(token).and_modify(|place| *place = revision.min(*place)).or_insert(revision);
+                        resume_points
+                            .entry(token)
+                            .and_modify(|place| *place = revision.min(*place))
+                            .or_insert(revision);
                     }
                 }
-                // The watch loses its place at an earlier revision now.
+                // A `Lost` with an earlier revision replaces this one.
                 Item::Lost { token, from_revision }
-                    if places.get(&token).is_some_and(|place| *place <= from_revision) => {}
+                    if resume_points.get(&token).is_some_and(|place| *place <= from_revision) => {}
                 item => content.items.push_back(item),
             }
         }
-        content.items.extend(places.iter().map(|(&token, &from_revision)| Item::Lost { token, from_revision }));
+        content.items.extend(resume_points.iter().map(|(&token, &from_revision)| Item::Lost { token, from_revision }));
         wake(content);
         freed
     }
@@ -208,7 +216,7 @@ pub struct Mailbox {
     queue: Arc<Queue>,
     /// A bit for each protocol in which it ever had a watch.
     groups: AtomicU16,
-    /// That of its handle.
+    /// The cutoff of the handle that created this mailbox.
     cutoff: Option<Arc<Cutoff>>,
 }
 
@@ -217,13 +225,14 @@ impl Mailbox {
         Mailbox { id: MailboxId(number << 1 | 1), hub, queue: Arc::default(), groups: AtomicU16::new(0), cutoff: None }
     }
 
-    /// Delivers nothing behind the last view of this cutoff.
+    /// Delivers nothing after the last view of this cutoff.
     pub(crate) fn until(mut self, cutoff: Option<Arc<Cutoff>>) -> Mailbox {
         self.cutoff = cutoff;
         self
     }
 
-    /// For an owner that needs only keys and the numbers of rows: a value above 256 bytes arrives empty, and fills no mailbox.
+    /// For an owner that needs only keys and the metadata of rows: a value above 256 bytes arrives empty, and fills no
+    /// mailbox.
     ///
     /// # Panics
     /// If a watch was set already.
@@ -234,25 +243,27 @@ impl Mailbox {
         self
     }
 
-    /// For an owner that needs [`Notice::guard`]. All mailboxes of one protocol name the same guards, before their first watch.
+    /// For an owner that needs [`Notice::guard`]. All mailboxes of one protocol name the same guards, before their
+    /// first watch.
     #[must_use]
     pub fn with_guards(self, guards: Guards) -> Mailbox {
         self.hub.dispatchers[guards.table.group()].guards.get_or_init(|| guards);
         self
     }
 
-    /// Watches part of a table under a token of the caller's, replacing what the token meant before.
+    /// Watches part of a table under the caller's `token`. An earlier watch with that token is replaced.
     ///
-    /// Changes of revision [`Watched::live_from`] and later will arrive here. Earlier ones are in the history of
-    /// any view taken after this call, so nothing is missed and nothing comes twice.
+    /// Changes of revision [`Watched::live_from`] and later will arrive here. Earlier ones are in the history of any
+    /// view taken after this call, so nothing is missed and nothing comes twice.
     pub fn watch(&self, table: TableId, interest: Interest, token: u64) -> Watched {
         self.register(table.group(), token, |registry| registry.watch(self.id, &self.queue, token, (table, interest)))
     }
 
-    /// [`Mailbox::watch`] for the rows of `tables` whose keys have this digest, which is also the token. It takes about 48 bytes.
+    /// [`Mailbox::watch`] for the rows of `tables` whose keys have this digest, which is also the token. It takes about
+    /// 48 bytes.
     ///
-    /// Different keys can have the same digest, so the owner checks the key of each change.
-    /// The tables belong to one protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.
+    /// Different keys can have the same digest, so the owner checks the key of each change. The tables belong to one
+    /// protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.
     ///
     /// # Panics
     /// If `tables` is empty.
@@ -276,12 +287,13 @@ impl Mailbox {
         Watched { live_from: registry.dispatched + 1 }
     }
 
-    /// Ends a watch. Deliveries that already arrived for it stay in the box.
+    /// Ends a watch. Deliveries that already arrived for it stay in the mailbox.
     pub fn unwatch(&self, token: u64) {
         self.groups().for_each(|group| self.hub.dispatchers[group].lock().unwatch(self.id, token));
     }
 
-    /// The next delivery, as soon as there is one. Cancel safe. A mailbox has one reader: a delivery wakes the task that polled last.
+    /// The next delivery, as soon as there is one. Cancel safe. A mailbox has one reader: a delivery wakes the task
+    /// that polled last.
     pub async fn recv(&self) -> Delivery {
         poll_fn(|context| {
             loop {
@@ -301,7 +313,8 @@ impl Mailbox {
     /// The next delivery, if there is one.
     #[must_use]
     pub fn try_recv(&self) -> Option<Delivery> {
-        // A client that got a change from behind a load would resume its watch in the other history.
+        // After a cutoff, an import replaces the data. A client with a later revision would resume in the wrong
+        // history.
         std::iter::from_fn(|| self.pop()).find(|delivery| {
             let (Delivery::Changes { revision, .. } | Delivery::Lost { from_revision: revision, .. }) = delivery;
             last_view(self.cutoff.as_ref()).is_none_or(|last| *revision <= last.revision())
@@ -320,13 +333,14 @@ impl Mailbox {
         })
     }
 
-    /// How many more changes the box holds before watches lose their place, if their bytes fit.
+    /// The number of further changes that fit, if their bytes fit too.
     #[must_use]
     pub fn room(&self) -> usize {
         self.hub.capacity.changes.saturating_sub(self.queue.changes())
     }
 
-    /// Resolves when every change up to `revision` that concerns this box is in the box. It waits for no other protocol.
+    /// Resolves when every change up to `revision` that concerns this mailbox is in the mailbox. It waits for no other
+    /// protocol.
     pub async fn settled(&self, revision: u64) {
         for group in self.groups() {
             self.hub.dispatchers[group].settled(revision).await;

@@ -1,4 +1,4 @@
-//! A change as watchers get it, and the memory that it holds. It does not know who watches.
+//! Notices: the changes that watchers share, and the accounting of their memory.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use state::{Change, Row};
 
-/// What a notice takes beside its own fields, key and rows: the headers of its allocations.
+/// The overhead of a notice's allocations.
 const HEADER_BYTES: usize = 48;
 
 /// The bytes that the mailboxes of one protocol hold. Clones are the same count.
@@ -28,8 +28,8 @@ impl Held {
     }
 }
 
-/// A change as it is handed out: one for all whom it concerns, with a place for what their protocol makes of it, so that it
-/// is made once however many watch. What is made lives as long as somebody holds the notice.
+/// One change, shared by all its watchers. It caches the protocol's encodings (*forms*) of the change, so each is made
+/// once for any number of watchers.
 #[derive(Debug)]
 pub struct Notice {
     change: Change,
@@ -40,7 +40,7 @@ pub struct Notice {
 }
 
 impl Notice {
-    /// Forms that a protocol may give a change; what each stands for is the protocol's to say.
+    /// The number of cached encodings. The protocol defines their meanings.
     pub const FORMS: usize = 2;
 
     /// A notice of this change.
@@ -55,10 +55,10 @@ impl Notice {
         notice
     }
 
-    /// The change in one of the forms that its protocol gives it, made by the first watcher that asks.
+    /// The encoding with this `number`. Only the first caller runs `make`.
     ///
     /// # Panics
-    /// If there is no such form.
+    /// If `number` is not below [`Notice::FORMS`].
     pub fn form(&self, number: usize, make: impl FnOnce(&Change) -> Bytes) -> Bytes {
         self.borrowed_form(number, make).clone()
     }
@@ -92,7 +92,8 @@ impl Notice {
         self.guard().and_then(Option::as_ref).map_or(0, |row| row.encoded().len())
     }
 
-    /// What it holds without its forms and its guard. The rows count, because it keeps them alive after a compaction.
+    /// The notice's memory without its forms and its guard. The rows count, because it keeps them alive after a
+    /// compaction.
     pub(super) fn bytes(&self) -> usize {
         let Change { key, before, after, .. } = &self.change;
         let rows: usize = before.iter().chain(after).map(|row: &Row| row.encoded().len()).sum();

@@ -1,6 +1,7 @@
-//! The watches of one protocol, and the limits of their mailboxes. It does not know where changes come from.
+//! The watches of one protocol, and the limits of their mailboxes.
 //!
-//! Invariant: a watch gets all changes of a revision that concern it, or loses its place at that revision or before.
+//! Invariant: a watch gets all its changes of a revision, or is *lost* at that revision or before. A lost watch ends,
+//! and its owner continues from the history.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -15,22 +16,22 @@ use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
 use super::waking::ReaderWaker;
 
-/// A mailbox that holds no more is never emptied to make room for others.
+/// A mailbox up to this size is never emptied to make room for others.
 const SMALL_MAILBOX_BYTES: usize = 4096;
 
 /// See [`Mailbox::without_large_values`](super::Mailbox::without_large_values).
 const LARGE_VALUE_BYTES: usize = 256;
 
-/// What one mailbox may hold: see [`Hub::new`](super::Hub::new).
+/// The limits of one mailbox: see [`Hub::new`](super::Hub::new).
 #[derive(Clone, Copy)]
 pub(super) struct Capacity {
     pub(super) changes: usize,
     pub(super) bytes: usize,
 }
 
-/// Who watches what, and how far they were served.
+/// The watches and mailboxes of one protocol.
 pub(super) struct Registry {
-    /// The newest revision whose changes were handed out.
+    /// The newest revision whose changes were delivered.
     pub(super) dispatched: u64,
     group: usize,
     /// Each subscriber is a mailbox and the token of one of its watches.
@@ -41,7 +42,7 @@ pub(super) struct Registry {
     held: Held,
     /// The most bytes of all mailboxes together.
     pub(super) limit: usize,
-    /// The fewest bytes that were held since room was last made.
+    /// The minimum of the held bytes since mailboxes were last emptied.
     held_least: usize,
     waking: ReaderWaker,
 }
@@ -103,7 +104,7 @@ impl Registry {
     pub(super) fn waiting(&self, table: TableId) -> usize {
         let waiting = |subscription: &Subscription| {
             let changes = subscription.queue.changes();
-            // Its watches are looked at only if something lies there: one box may have very many.
+            // Scan the watches only if changes wait, because one mailbox may have very many.
             let of_table = || subscription.watches.values().any(|(watched, _)| *watched == table);
             let by_digest = !subscription.digests.is_empty() && self.digests.may_have_table(table);
             if changes > 0 && (by_digest || of_table()) { changes } else { 0 }
@@ -118,7 +119,7 @@ impl Registry {
         self.subscription(mailbox, queue).watches.insert(token, watched);
     }
 
-    /// The same for a watch whose token is the digest of its keys.
+    /// [`Registry::watch`] for a watch whose token is the digest of its keys.
     pub(super) fn watch_digest(
         &mut self,
         mailbox: MailboxId,
@@ -147,7 +148,8 @@ impl Registry {
         }
     }
 
-    /// Ends up to `most` watches of each kind of a mailbox, and forgets it with its last one. Says whether it did.
+    /// Removes up to `most` key watches and `most` digest watches of a mailbox. Returns true once the mailbox is
+    /// unregistered.
     pub(super) fn close(&mut self, mailbox: MailboxId, most: usize) -> bool {
         let Some(subscription) = self.mailboxes.get_mut(&mailbox) else { return true };
         for (token, (table, interest)) in std::iter::from_fn(|| subscription.watches.pop_first()).take(most) {
@@ -159,13 +161,13 @@ impl Registry {
         subscription.watches.is_empty() && subscription.digests.is_empty() && self.mailboxes.remove(&mailbox).is_some()
     }
 
-    /// Adds a change to the batches of the mailboxes that it concerns. Gives the number of their watches.
+    /// Adds a change to the batches of the mailboxes that it concerns. Returns the number of their watches.
     pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due, unguarded: &mut Unguarded<'_>) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
         let mut notices = [None, None];
         let mut full = BTreeSet::new();
         let mut watches = 0;
-        let mut tell = |mailbox: MailboxId, token: u64| {
+        let mut visit = |mailbox: MailboxId, token: u64| {
             let is_cut = !mailbox.takes_large_values() && change.before.into_iter().chain(change.after).any(is_large);
             let notice = notices[usize::from(is_cut)].get_or_insert_with(|| {
                 let mut change = change.to_change(due.revision);
@@ -181,12 +183,12 @@ impl Registry {
             }
             watches += 1;
         };
-        self.index.matching(change.table, change.key, |&(mailbox, token)| tell(mailbox, token));
-        self.digests.matching(change.table, change.key, tell);
+        self.index.matching(change.table, change.key, |&(mailbox, token)| visit(mailbox, token));
+        self.digests.matching(change.table, change.key, visit);
         unguarded.note(change, &notices);
         drop(notices);
         for mailbox in full {
-            self.lose(mailbox, due.remove(mailbox).places(due.revision));
+            self.lose(mailbox, due.remove(mailbox).resume_points(due.revision));
         }
         if watches > 0 {
             self.make_room(due);
@@ -203,12 +205,12 @@ impl Registry {
         let mut readers = Vec::with_capacity(due.batches.len());
         for (mailbox, batch) in due.batches {
             let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
-            // Only the watches that were due lose their place; the quiet ones of the same box keep theirs.
+            // Only the watches in this batch are lost. The mailbox's other watches continue.
             match queue.push(self.group, due.revision, batch, self.capacity) {
                 Ok(reader) => readers.extend(reader),
                 Err(batch) => {
                     self.held.free(batch.list_bytes());
-                    self.lose(mailbox, batch.places(due.revision));
+                    self.lose(mailbox, batch.resume_points(due.revision));
                 }
             }
         }
@@ -230,7 +232,8 @@ impl Registry {
         let limit = self.limit;
         let held = self.held.bytes() + due.list_bytes;
         self.held_least = self.held_least.min(held);
-        // Small mailboxes alone may hold more than the limit. Then the next search waits until it can find something.
+        // Small mailboxes alone may exceed the limit. To avoid futile searches, the next one waits for growth by an
+        // eighth of it.
         if held <= limit.max(self.held_least + limit / 8) {
             return;
         }
@@ -243,17 +246,17 @@ impl Registry {
             if bytes <= SMALL_MAILBOX_BYTES || self.held.bytes() + due.list_bytes <= limit - limit / 4 {
                 break;
             }
-            let mut places = due.remove(mailbox).places(due.revision);
+            let mut resume_points = due.remove(mailbox).resume_points(due.revision);
             let queue = self.mailboxes[&mailbox].queue.clone();
-            self.held.free(queue.withdraw(self.group, &mut places));
-            places.into_keys().for_each(|token| self.unwatch(mailbox, token));
+            self.held.free(queue.withdraw(self.group, &mut resume_points));
+            resume_points.into_keys().for_each(|token| self.unwatch(mailbox, token));
         }
         self.held_least = self.held.bytes() + due.list_bytes;
     }
 
-    /// Ends watches, and tells each from which revision on it reads history.
-    fn lose(&mut self, mailbox: MailboxId, places: BTreeMap<u64, u64>) {
-        places.keys().for_each(|token| self.unwatch(mailbox, *token));
-        self.mailboxes[&mailbox].queue.push_lost(places.into_iter());
+    /// Ends watches, given by token and first missed revision, and notifies their owner.
+    fn lose(&mut self, mailbox: MailboxId, resume_points: BTreeMap<u64, u64>) {
+        resume_points.keys().for_each(|token| self.unwatch(mailbox, *token));
+        self.mailboxes[&mailbox].queue.push_lost(resume_points.into_iter());
     }
 }

@@ -21,7 +21,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// A box with two watches.
+    /// A mailbox with two watches.
     fn new() -> Fixture {
         let state = State::new(&[TableSpec { id: TABLE, name: "test", history: History::Kept }]);
         let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
@@ -31,7 +31,7 @@ impl Fixture {
         Fixture { state, hub, mailbox }
     }
 
-    /// Puts keys in one revision, and hands that out; which revision it is.
+    /// Puts keys in one revision, dispatches it, and returns it.
     fn put(&mut self, keys: &[&str]) -> u64 {
         let mut transaction = self.state.begin(1);
         for key in keys {
@@ -42,7 +42,7 @@ impl Fixture {
         self.state.revision()
     }
 
-    /// Takes everything out of the box: by revision and watch, `None` where a watch lost its place.
+    /// Drains the mailbox into revision, token and key. The key is `None` for a lost watch.
     fn taken(&self) -> Vec<(u64, u64, Option<String>)> {
         let mut all = Vec::new();
         while let Some(delivery) = self.mailbox.try_recv() {
@@ -72,14 +72,14 @@ fn what_waits_is_counted_for_the_table_that_is_watched() {
 }
 
 #[test]
-fn a_watch_that_is_too_slow_loses_its_place_and_is_told_from_where_to_read_on() {
+fn a_slow_watch_is_lost_and_gets_its_revision_to_resume_from() {
     let mut fixture = Fixture::new();
     let first = fixture.put(&["busy/a"]);
     fixture.put(&["busy/b"]);
     fixture.put(&["busy/c"]);
     assert_eq!(fixture.mailbox.room(), 0);
     let lost = fixture.put(&["busy/d"]);
-    // It is no longer due, so the box is not filled any further, and the quiet watch of the same box keeps its place.
+    // The lost watch gets no more changes, and the quiet watch of the same mailbox continues.
     fixture.put(&["busy/e"]);
     let change = |revision, key: &str| (revision, BUSY, Some(key.to_owned()));
     let expected =
@@ -88,7 +88,7 @@ fn a_watch_that_is_too_slow_loses_its_place_and_is_told_from_where_to_read_on() 
     let quiet = fixture.put(&["quiet"]);
     assert_eq!(fixture.taken(), [(quiet, QUIET, Some("quiet".to_owned()))]);
 
-    // What it missed is in the history; it watches anew, and nothing is missed or comes twice.
+    // The history and a new watch together give each change exactly once.
     let live_from = fixture.mailbox.watch(TABLE, Interest::Prefix(Bytes::from_static(b"busy/")), BUSY).live_from;
     let missed =
         fixture.state.changes(lost).expect("nothing is compacted").filter(|change| change.revision < live_from);
@@ -108,7 +108,7 @@ fn one_revision_may_have_more_changes_than_the_capacity_of_an_empty_box() {
 }
 
 #[test]
-fn history_that_was_given_back_under_the_hub_costs_every_watch_its_place() {
+fn a_gap_in_the_change_feed_loses_every_watch() {
     let mut fixture = Fixture::new();
     let from = fixture.state.revision() + 1;
     for key in ["busy/a", "busy/b"] {
@@ -140,18 +140,20 @@ fn a_change_is_one_notice_for_all_whom_it_concerns() {
     hub.dispatch(&state);
     let mut notices = Vec::new();
     for mailbox in &boxes {
-        let Some(Delivery::Changes { changes, .. }) = mailbox.try_recv() else { panic!("the change was not told") };
+        let Some(Delivery::Changes { changes, .. }) = mailbox.try_recv() else {
+            panic!("the change was not delivered")
+        };
         notices.extend(changes.into_iter().map(|(_, notice)| notice));
     }
     assert_eq!(notices.len(), 4);
     assert!(notices.iter().all(|notice| Arc::ptr_eq(notice, &notices[0])));
-    // What the first makes of it is what all get.
+    // All watchers get the encoding that the first one made.
     assert_eq!(notices[3].form(1, |change| change.key.to_bytes()), "a");
     assert_eq!(notices[0].form(1, |_| panic!("it was made before")), "a");
 }
 
 #[test]
-fn a_compaction_takes_nobodys_place_who_was_not_slow() {
+fn a_compaction_loses_no_watch_while_the_hub_lags() {
     let mut fixture = Fixture::new();
     let put = |state: &mut State, key: &str| {
         let mut transaction = state.begin(1);
@@ -159,7 +161,7 @@ fn a_compaction_takes_nobodys_place_who_was_not_slow() {
         transaction.finish().expect("a row changed");
         state.revision()
     };
-    // The hub is busy, and somebody compacts up to what he was just told.
+    // The hub lags, and a client compacts up to the newest revision.
     let revisions = ["busy/a", "busy/b"].map(|key| put(&mut fixture.state, key));
     let compact = |state: &mut State| {
         let newest = state.revision();
@@ -213,7 +215,7 @@ fn two_protocols() -> State {
     state
 }
 
-/// Puts rows with numbers behind a prefix as their keys, in one revision. Gives that revision.
+/// Puts rows with numbers behind a prefix as their keys, in one revision. Returns that revision.
 fn fill(state: &mut State, table: TableId, prefix: &str, rows: usize, value_bytes: usize) -> u64 {
     let mut transaction = state.begin(1);
     let value = vec![7; value_bytes];
@@ -227,7 +229,7 @@ fn watching(mailbox: Mailbox, table: TableId, prefix: &str) -> Mailbox {
     mailbox
 }
 
-/// Empties a box: each revision with the number of its changes, or with `None` where a watch lost its place.
+/// Drains a mailbox: each revision with the number of its changes, or with `None` for a lost watch.
 fn counts(mailbox: &Mailbox) -> Vec<(u64, Option<usize>)> {
     let count = |delivery| match delivery {
         Delivery::Changes { revision, changes } => (revision, Some(changes.len())),
@@ -247,7 +249,7 @@ fn a_mailbox_is_bounded_by_bytes() {
     }
     hub.dispatch(&state);
     assert_eq!(counts(&whole), [(2, Some(1)), (3, Some(1)), (4, Some(1)), (5, None)]);
-    let Some(Delivery::Changes { changes, .. }) = brief.try_recv() else { panic!("the change was not told") };
+    let Some(Delivery::Changes { changes, .. }) = brief.try_recv() else { panic!("the change was not delivered") };
     let row = changes[0].1.after.clone().expect("it was put");
     assert_eq!((row.modified(), row.version(), row.value()), (2, 1, &b""[..]));
     assert_eq!(counts(&brief), [3, 4, 5, 6].map(|revision| (revision, Some(1))));
@@ -293,17 +295,18 @@ fn the_fullest_mailboxes_are_emptied_when_all_together_hold_too_much() {
     }
     assert_eq!((counts(&quiet), counts(&neighbour)), (vec![(first, Some(1))], vec![(first + 1, Some(1))]));
     for (mailbox, from) in slow {
-        let told = counts(&mailbox);
-        let expected =
-            (from..).zip(1..=told.len()).map(|(revision, place)| (revision, (place < told.len()).then_some(1)));
-        assert_eq!(told, expected.collect::<Vec<_>>(), "history begins exactly where the deliveries end");
-        assert!(!told.is_empty());
+        let delivered = counts(&mailbox);
+        let expected = (from..)
+            .zip(1..=delivered.len())
+            .map(|(revision, place)| (revision, (place < delivered.len()).then_some(1)));
+        assert_eq!(delivered, expected.collect::<Vec<_>>(), "history begins exactly where the deliveries end");
+        assert!(!delivered.is_empty());
     }
     assert_eq!((hub.bytes(TABLE), hub.bytes(NEIGHBOUR)), (0, 0));
 }
 
 #[test]
-fn a_compaction_takes_no_place_in_another_protocol() {
+fn a_compaction_loses_no_watch_of_another_protocol() {
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
     let own = watching(hub.mailbox(), TABLE, "");
@@ -401,13 +404,14 @@ fn many_readers_are_woken_also_if_their_runtime_has_stopped() {
 fn the_halved_limit_of_one_protocol_takes_no_room_from_another() {
     let mut state = two_protocols();
     let hub = Arc::new(Hub::new(state.revision(), 100, BYTES).with_half_limit());
-    let told = [(TABLE, "a", 45_000), (TABLE, "b", 30_000), (NEIGHBOUR, "a", 45_000)].map(|(table, prefix, bytes)| {
-        let mailbox = watching(hub.mailbox(), table, prefix);
-        fill(&mut state, table, prefix, 1, bytes);
-        hub.dispatch(&state);
-        mailbox
-    });
-    assert_eq!(told.map(|mailbox| counts(&mailbox)[0].1), [None, Some(1), Some(1)]);
+    let delivered =
+        [(TABLE, "a", 45_000), (TABLE, "b", 30_000), (NEIGHBOUR, "a", 45_000)].map(|(table, prefix, bytes)| {
+            let mailbox = watching(hub.mailbox(), table, prefix);
+            fill(&mut state, table, prefix, 1, bytes);
+            hub.dispatch(&state);
+            mailbox
+        });
+    assert_eq!(delivered.map(|mailbox| counts(&mailbox)[0].1), [None, Some(1), Some(1)]);
 }
 
 /// Keys of the same length have the same digest.

@@ -1,7 +1,7 @@
-//! Wakes the readers of mailboxes. It does not know what they hold.
+//! Wakes the readers of mailboxes.
 //!
-//! Each wake-up of a task from another thread can cost a system call and a switch of threads. So one task on the readers' own
-//! threads wakes them, if they are many.
+//! Each wake-up of a task from another thread can cost a system call and a switch of threads. So one task on the
+//! readers' own threads wakes them, if they are many.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,9 +15,9 @@ const MANY_READERS: usize = 4;
 /// Wakes the readers of one protocol.
 #[derive(Default)]
 pub(super) struct ReaderWaker {
-    /// That of the newest watch.
+    /// The runtime on which the newest watch was added.
     runtime: Option<Handle>,
-    /// At most one task waits for its turn. Meanwhile the readers' threads are awake, so a direct wake-up costs little.
+    /// Whether a waking task is queued. Meanwhile the readers' threads are awake, so a direct wake-up costs little.
     is_queued: Arc<AtomicBool>,
 }
 
@@ -28,9 +28,9 @@ struct Readers {
 }
 
 impl ReaderWaker {
-    /// A reader calls this on its own thread.
+    /// Remembers the calling reader's runtime.
     pub(super) fn note_reader(&mut self) {
-        // A runtime without threads runs no task while its owner does something else.
+        // A current-thread runtime runs no task while its owner does other work.
         self.runtime =
             Handle::try_current().ok().filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
     }

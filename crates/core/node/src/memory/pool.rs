@@ -1,4 +1,4 @@
-//! One part of the budget: bytes that are handed out in the order of asking. It does not know who holds them.
+//! One part of the budget: a semaphore of bytes that serves its waiters in order.
 //!
 //! While no task waits, taking and freeing cost one atomic operation each, and no lock.
 
@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, Notify};
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) size: usize,
-    /// A larger amount needs only so many free bytes.
+    /// A request above this size is granted as soon as this many bytes are free.
     largest: usize,
     held: AtomicUsize,
     waiters: AtomicUsize,
@@ -35,7 +35,8 @@ impl Pool {
         Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), freed: Notify::new() }
     }
 
-    /// A pool of which up to seven eighths may be held for ever. One large amount may overdraw it, or it would never fit.
+    /// A pool of which up to seven eighths may be held for ever. One large amount may overdraw it, or it would never
+    /// fit.
     pub(super) fn with_overdraft(size: usize) -> Pool {
         Pool { largest: size / 8, ..Pool::new(size) }
     }
@@ -50,7 +51,7 @@ impl Pool {
         Taken(self, bytes)
     }
 
-    /// It does not overtake a waiter.
+    /// Takes `bytes` if they are free and no task waits.
     pub(super) fn try_take(&self, bytes: usize) -> Option<Taken<'_>> {
         (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes)).then(|| Taken(self, bytes))
     }
@@ -79,7 +80,7 @@ impl Pool {
 }
 
 impl Taken<'_> {
-    /// The caller gives them back by [`Pool::give_back`].
+    /// Keeps the bytes taken, until the caller calls [`Pool::give_back`].
     pub(super) fn keep(self) {
         std::mem::forget(self);
     }

@@ -1,4 +1,4 @@
-//! The parts of the budget, and the order of those that wait. Futures are polled by hand, so nothing depends on time.
+//! Tests of the budget's parts, and of the order of waiters. Futures are polled by hand, so nothing depends on time.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};

@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 pub const LOG_FOLDER: &str = "log";
 /// The folder of the snapshots within the data folder.
 pub const SNAPSHOT_FOLDER: &str = "snapshots";
-/// The folder of what is known of the peers' folders.
+/// The folder with the IDs of the peers' data folders.
 pub const PEERS_FOLDER: &str = "peers";
 
-/// The beginning of the name of a folder with the data from before a recovery. The seconds since 1970 follow.
+/// The name prefix of a folder with the data from before a `recover-majority`. The Unix time in seconds follows.
 pub const FORMER_FOLDER: &str = "before-";
 /// The file in [`SNAPSHOT_FOLDER`] that keeps a state which state repair has replaced.
 pub(super) const DIVERGED_FILE: &str = "diverged.aside";
 
-/// Where `conclave member recover-majority` makes the new folders of a member.
+/// The staging folder of `conclave member recover-majority`.
 #[must_use]
 pub fn unfinished_recovery(data: &Path) -> PathBuf {
     data.join("recovered.unfinished")

@@ -1,7 +1,17 @@
-//! The shell around the member: threads, sockets and files. Nothing that decides lives here.
+//! The shell around the member: threads, sockets and files. This file starts and stops all parts.
 //!
-//! The event loop reads the peers' messages, runs the member and writes its log. Connections are made and kept by tasks on the
-//! caller's tokio runtime.
+//! | module | job |
+//! |---|---|
+//! | `event_loop` | runs the member's turns, and carries out their effects |
+//! | `recovery` | reads and repairs the data folder at the start |
+//! | `scrub` | rereads the files in the background, to find corruption |
+//! | `peers` | connects to the other members, with tasks on the caller's Tokio runtime |
+//! | `snapshots` | saves, loads and receives snapshots |
+//! | `log` | writes Raft's entries to the write-ahead log, and reads them back |
+//! | `system` | starts threads, and measures disk and memory |
+//! | `data_folder` | names the folders |
+//!
+//! Outside tests, a module imports only modules below it in this table.
 
 mod data_folder;
 mod event_loop;
@@ -66,10 +76,10 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a stopping member waits for each of its threads.
 const THREAD_END_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a member cannot start, in words for whoever started it.
+/// The reason why a member cannot start. The texts are for operators.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its own id is not among the members.
+    /// The member's ID is not in the configured list.
     #[error("unknown member ID {0}: not in [[members]]")]
     NotAMember(u64),
     /// An entry of the log would not fit a segment.
@@ -80,18 +90,18 @@ pub enum StartError {
     SegmentTooSmall {
         /// The setting.
         segment_bytes: u64,
-        /// What it must be at least.
+        /// The minimum, in bytes.
         least: u64,
     },
     /// The data folder cannot be used.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
-    /// The data is of an ensemble that uses what this version does not understand.
+    /// The data uses a format or a table that this version does not support.
     #[error("data folder {}: this version {why}. Start a newer version", folder.display())]
     Release {
         /// The folder.
         folder: PathBuf,
-        /// What this version does not understand.
+        /// The unsupported feature.
         why: String,
     },
     /// The peer address cannot be listened on.
@@ -99,18 +109,18 @@ pub enum StartError {
     Listen {
         /// The address.
         address: String,
-        /// What the system said.
+        /// The system's error.
         source: io::Error,
     },
     /// A thread cannot be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
-    /// The files on which the event loop waits cannot be opened.
+    /// The event loop's poller cannot be created.
     #[error("cannot create the event loop: {0}")]
     EventLoop(io::Error),
 }
 
-/// A member that runs.
+/// A running member, with its threads and tasks.
 pub struct Running {
     handle: Handle,
     shared: Arc<Shared>,
@@ -123,15 +133,15 @@ pub struct Running {
     scrubs: mpsc::Sender<()>,
 }
 
-/// Starts a member: recovers its folder, listens for its peers, and returns when it takes part.
+/// Starts a member: recovers its data folder, listens for peers, and starts its threads. It does not wait for a leader.
 ///
 /// # Errors
-/// [`StartError`] tells what is wrong and where; nothing is left running then.
+/// See [`StartError`]. Nothing is left running after an error.
 pub async fn start(options: Options, protocols: Vec<Arc<dyn Protocol>>) -> Result<Running, StartError> {
     start_with(options, protocols, None).await
 }
 
-/// The same for a member that hands its committed entries to a continuous backup.
+/// [`start`] with an optional queue that passes the committed entries to a continuous backup.
 ///
 /// # Errors
 /// As [`start`].
@@ -152,7 +162,6 @@ pub async fn start_with(
 
     let large_pages = LargePages::for_snapshots(&options.data.join(SNAPSHOT_FOLDER));
     let seed = random();
-    // The upper half of a random number is as random as the whole.
     let salt = u32::try_from(seed >> 32).expect("32 bits are left");
     let recovered = recovery::recover(&options, &own.name, &protocols, salt)?;
     let findings = recovered.findings;
@@ -171,9 +180,9 @@ pub async fn start_with(
     );
     member.check_release().map_err(|why| StartError::Release { folder: options.data.clone(), why })?;
     let Published { state, index, term, members } = member.published();
-    let reading_in = (newest > index).then_some((newest, large_pages));
+    let replaying = (newest > index).then_some((newest, large_pages));
     let view = View { state, index, term, members };
-    let (diary_store, diary_sender, orders) = diary::open(&options.data);
+    let (diary_store, diary_sender, diary_commands) = diary::open(&options.data);
     let inbox = Inbox::new(limits).map_err(StartError::EventLoop)?;
     let shared = Shared::new(inbox, view, member.status(), limits, diary_store.clone());
     let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
@@ -190,7 +199,7 @@ pub async fn start_with(
     let listener = port.listen().map_err(cannot_listen)?;
     let handle = Handle::new(shared.clone());
     let mut tasks = JoinSet::new();
-    // Also if no client asks: the quorum may be gone again when one does.
+    // Catch up without waiting for a client, because the quorum may be lost by the time of the first request.
     tasks.spawn(handle.clone().until_caught_up());
     transport.follow(&tokio::runtime::Handle::current(), &member.peers());
     transport.start(listener, &mut tasks);
@@ -216,11 +225,11 @@ pub async fn start_with(
         sync_times,
         runtime: tokio::runtime::Handle::current(),
         published,
-        reading_in,
+        replaying,
         fatal,
         max_wait,
     };
-    let diary_thread = move || diary_store.keep(&orders);
+    let diary_thread = move || diary_store.run_writer(&diary_commands);
     let scrub_thread = move || scrubber.run();
     usage::start(&options.data, &shared).map_err(StartError::Thread)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
@@ -248,7 +257,7 @@ fn start_reader(
 }
 
 impl Running {
-    /// The door for front ends.
+    /// A handle for front ends.
     #[must_use]
     pub fn handle(&self) -> Handle {
         self.handle.clone()
@@ -267,12 +276,12 @@ impl Running {
         why.unwrap_or_else(|| Fatal::Failed("its event loop has ended".into()))
     }
 
-    /// Waits for this thread as well when the member stops: it works for the member, and ends once that is gone.
+    /// Makes [`Running::stop`] join this thread too. The thread must end by itself when the member stops.
     pub fn stops_with(&mut self, thread: JoinHandle<()>) {
         self.threads.insert(0, thread);
     }
 
-    /// Stops the member: hands leadership over if it has it, answers everybody who waits, and ends its threads.
+    /// Stops the member: transfers its leadership, fails the waiting requests, and joins its threads.
     pub async fn stop(mut self) {
         let mut status = self.handle.status_changes();
         let could_hand_over = |now: &Arc<Status>| {
@@ -281,15 +290,14 @@ impl Running {
         };
         if could_hand_over(&status.borrow_and_update().clone()) {
             self.shared.inbox.post(Event::Resign);
-            // Whether somebody took over, or nobody is left who could, for they stop too: after this time it stops all
-            // the same.
+            // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
             let _ = timeout(HAND_OVER_TIMEOUT, status.wait_for(|status| !could_hand_over(status))).await;
         }
         self.shared.inbox.post(Event::Stop);
         drop(self.scrubs);
         self.threads.extend(self.store.close());
         for thread in self.threads.drain(..).rev() {
-            // The event loop first, for it feeds the diary. A disk that hangs must not keep the process from ending.
+            // Join the event loop first, because it feeds the diary. A hanging disk must not block the exit.
             let _ = timeout(THREAD_END_TIMEOUT, tokio::task::spawn_blocking(move || thread.join())).await;
         }
         self.shared.hub.close();

@@ -1,4 +1,4 @@
-//! Handles that see no state behind a chosen point, on a member with real files and threads.
+//! Tests of `Handle::until`, on a member with real files and threads.
 
 use bytes::Bytes;
 use conclave_node::{Failure, Handle, Interest, Reason, StreamId};

@@ -1,5 +1,4 @@
-//! Members that encrypt what they say to each other, with real files, threads and sockets: who is let in, and how an ensemble
-//! that runs learns it.
+//! Tests of TLS between real members: which peers are accepted, and how a running ensemble enables TLS.
 
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use test_kit::notes::{NOTES, protocols, small_limits};
 use test_kit::{Authority, Cluster, Member, eventually, wait_for_status};
 use tls::{ClientCertificates, MutualTls, Settings};
 
-/// How the owner of a certificate for this host speaks with the others.
+/// The TLS options of a member with a certificate for this host.
 fn encryption(authority: &Authority, name: &str, host: &str, optional: bool) -> Option<Encryption> {
     let [certificate, key] = authority.sign(name, host, None).map(Into::into);
     let settings = Settings {
@@ -32,7 +31,7 @@ async fn run(members: &Cluster, id: usize, encryption: Option<Encryption>) -> Me
     plan.start().await
 }
 
-/// Puts the same until it is acknowledged: on a busy machine the leader may change at any time.
+/// Retries a put until it is acknowledged, because on a busy machine the leader may change at any time.
 async fn put(handle: &Handle, number: u32, length: usize) {
     let request = Bytes::from([&number.to_be_bytes()[..], &vec![7; length]].concat());
     eventually("the put", async || handle.submit(NOTES, handle.stream(), request.clone()).await.is_ok()).await;
@@ -52,7 +51,7 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
     let one = first.handle();
     let two = second.handle();
     wait_for_status(&one, "a leader", |status| status.can_commit).await;
-    // More than a socket takes at once, in both directions, whoever leads.
+    // These values exceed a socket's buffer, and travel in both directions with any leader.
     for number in 0..64 {
         put(if number % 2 == 0 { &one } else { &two }, number, 60_000).await;
     }
@@ -66,13 +65,13 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
         ("none", None),
     ] {
         let third = run(&members, 3, encryption).await;
-        let heard = third.handle();
-        // Its attempts go on all the while that the others decide these.
+        let refused = third.handle();
+        // The refused member keeps dialling while the others commit these writes.
         for number in 0..200 {
             put(&one, number, 10).await;
         }
         let seen_here = connected(&one.status());
-        let seen_there = connected(&heard.status());
+        let seen_there = connected(&refused.status());
         assert_eq!((seen_here, seen_there), (1, 0), "a certificate {name}");
         third.stop().await;
     }
@@ -109,7 +108,7 @@ async fn an_ensemble_learns_to_encrypt_one_member_after_the_other() {
     for id in 1..=3 {
         running.push(run(&members, id, None).await);
     }
-    // First everybody gets a certificate, then nobody speaks in plain text any more.
+    // First each member gets a certificate, and then each member requires TLS.
     for (round, optional) in [(1, true), (2, false)] {
         for id in 1..=3_usize {
             running.remove(0).stop().await;

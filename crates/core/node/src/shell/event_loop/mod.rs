@@ -1,10 +1,31 @@
-//! The member's event loop: it reads the peers' sockets, runs the member's turns and writes the log. It decides nothing.
+//! The event loop: reads the peers' sockets, runs the member's turns and writes the log.
 //!
-//! Two equal threads run it (the leader/followers pattern). The one that an event wakes does all the work that follows from it,
-//! so a lone write changes no thread. At most one runs a turn, and at most one writes the log.
+//! A *turn* passes all events of the inbox to the member, and carries out the member's effects (see [`turn`]).
 //!
-//! Invariant: **a stalled disk delays no turn.** A thread hands a due turn to the other one before it uses the disk, and holds no
-//! lock meanwhile.
+//! # Problem
+//!
+//! With separate threads for network, Raft and disk, each write pays for several wake-ups. With a single thread, a slow
+//! sync stops the heartbeats and causes an election.
+//!
+//! # Rule
+//!
+//! Two equal *core threads* wait on one poller (the leader/followers pattern). The thread that an event wakes does all
+//! the work that follows from it. At most one thread runs a turn, and at most one writes the log.
+//!
+//! Invariant: **a stalled disk delays no turn.** Before a thread uses the disk, it releases its locks, and wakes the
+//! other thread if a turn is due.
+//!
+//! # Example
+//!
+//! A write arrives at an idle leader with the core threads A and B:
+//!
+//! 1. The client's task queues the request in the inbox, which wakes A.
+//! 2. A runs a turn, sends the new entry to the followers, and then writes and syncs it.
+//! 3. A follower's acknowledgement arrives during the sync. It wakes B, which runs a turn.
+//! 4. A finishes the sync and runs a turn. That turn commits the entry and wakes the client's task.
+//!
+//! So the write changes its thread twice: into the event loop, and out of it. If an acknowledgement completes the
+//! quorum instead, the commit runs on the thread that the acknowledgement wakes, which may be B.
 
 pub(super) mod turn;
 
@@ -22,23 +43,23 @@ use crate::shell::log::writer::LogWriter;
 use crate::shell::peers::transport::{READ_BYTES, Transport};
 use member::Event;
 
-/// One to wait for the disk, and one for everything else meanwhile.
+/// One thread may wait for the disk while the other runs the turns.
 pub(super) const THREADS: usize = 2;
-/// After such a write the sockets are read before the next turn. The other thread may have been busy too, and unread heartbeats would
-/// count as silence.
+/// After a log write of this duration, the sockets are read before the next turn. The other thread may have been busy
+/// too, and unread heartbeats would count as missed.
 const LONG_WRITE: Duration = Duration::from_millis(5);
 
 pub(super) struct EventLoop<S: Storage> {
     shared: Arc<Shared>,
     poller: Arc<Poller>,
     transport: Arc<Transport>,
-    /// `None` once the member has stopped. The inbox says who may run a turn.
+    /// `None` once the member has stopped. `Inbox::begin_turn` decides which thread may run a turn.
     core: Mutex<Option<Core>>,
     log: Mutex<LogQueue<S>>,
 }
 
 struct LogQueue<S: Storage> {
-    /// In the order of the turns. The member bounds them: a leader's uncommitted entries, a follower's window.
+    /// Pending writes, in order. A leader's limit on uncommitted entries, or a follower's window, bounds them.
     writes: Vec<Write<Batch>>,
     /// `None` while a thread writes, and after a failure.
     writer: Option<Box<LogWriter<S>>>,
@@ -65,7 +86,7 @@ impl<S: Storage> EventLoop<S> {
         })
     }
 
-    /// One of the [`THREADS`]. It runs until the member stops. The last one closes the log.
+    /// The body of each core thread. It runs until the member stops. The last thread to end closes the log.
     pub(super) fn run(self: Arc<Self>) {
         let stop_on_exit = StopOnExit(&self);
         let mut events = Events::default();
@@ -81,7 +102,7 @@ impl<S: Storage> EventLoop<S> {
             if self.shared.inbox.is_closed() {
                 break;
             }
-            // Also between two turns, or busy clients would keep the peers from being heard.
+            // Poll even if a turn is due, or busy clients would starve the peers' messages.
             self.poll(&mut events, &mut buffer, !is_due);
         }
         self.write();
@@ -91,7 +112,7 @@ impl<S: Storage> EventLoop<S> {
         }
     }
 
-    /// Brings what has happened into the inbox. With `blocks`, it waits for the first event.
+    /// Passes the peers' messages and an expired timer to the inbox. With `blocks`, it waits for the first event.
     fn poll(&self, events: &mut Events, buffer: &mut [u8], blocks: bool) {
         for ready in self.poller.wait(events, blocks) {
             match ready {
@@ -102,26 +123,27 @@ impl<S: Storage> EventLoop<S> {
         }
     }
 
-    /// Runs a turn if one is due and the other thread runs none. Says whether this thread owes another one.
+    /// Runs a turn if one is due and the other thread runs none. Returns whether this thread must run another turn.
     fn turn(&self) -> bool {
         if !self.shared.inbox.begin_turn() {
             return false;
         }
         let mut guard = self.core();
         let Some(core) = guard.as_mut() else { return false };
-        let goes_on = core.turn();
+        let keeps_running = core.turn();
         if !core.writes.is_empty() {
             self.log().writes.append(&mut core.writes);
         }
-        let is_due = goes_on && core.schedule(&self.poller);
+        let is_due = keeps_running && core.schedule(&self.poller);
         drop(guard);
-        if !goes_on {
+        if !keeps_running {
             self.stop();
         }
         self.shared.inbox.end_turn(is_due)
     }
 
-    /// Writes the log until nothing waits for it, unless the other thread does. If it wrote, it gives the time, and owes a turn.
+    /// Writes all pending writes, unless the other thread has the writer. If it wrote, it returns the duration, and the
+    /// caller must then run a turn.
     fn write(&self) -> Option<Duration> {
         let mut queue = self.log();
         let has_writes = !queue.writes.is_empty();
@@ -144,7 +166,7 @@ impl<S: Storage> EventLoop<S> {
         }
     }
 
-    /// Answers all who wait, and ends the other thread's wait.
+    /// Fails all waiting requests, and wakes the other thread so that it ends too.
     fn stop(&self) {
         let core = self.core().take();
         if let Some(core) = core {
@@ -154,7 +176,7 @@ impl<S: Storage> EventLoop<S> {
     }
 
     fn core(&self) -> MutexGuard<'_, Option<Core>> {
-        // A turn that panicked is followed only by the stop.
+        // After a panic in a turn, `stop` still needs the core.
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,4 +1,4 @@
-//! A turn: feeds the member what the inbox holds and carries out what it wants. It decides nothing.
+//! One turn of the event loop: passes the inbox's events to the member, and carries out the member's effects.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,14 +29,14 @@ use member::{Answer, DiaryEntry, Event, Job, Member, MemberEffects, NumberMap, P
 /// Why a member stopped by itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fatal {
-    /// It cannot go on; started again, it may.
+    /// The member has failed. A restart may help.
     #[error("fatal error, shutting down: {0}")]
     Failed(String),
-    /// It belongs to the ensemble no more, and never will again with this data folder.
+    /// The member was removed from the ensemble, and can never rejoin with this data folder.
     #[error("{0}")]
     Removed(String),
-    /// The ensemble gave it a number of its own. It is to be stopped, to take it ([`Options::take_number`](crate::Options::take_number)), and to start
-    /// again.
+    /// The ensemble has assigned a new member number. The caller stops the member, calls
+    /// [`Options::take_number`](crate::Options::take_number), and starts it again.
     #[error("the ensemble assigned member number {}: restarting with it", .0.0)]
     Numbered(NodeId),
 }
@@ -55,7 +55,7 @@ impl Clock {
         self.at(Instant::now())
     }
 
-    /// The time of an instant that was read just now.
+    /// Converts an instant that was just read, and adds the wall-clock time.
     fn at(&self, instant: Instant) -> Now {
         let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
         Now {
@@ -64,7 +64,7 @@ impl Clock {
         }
     }
 
-    /// The trace of a request whose answer is handed over at `completed`.
+    /// Converts a request's trace to instants. The reply went to the client's task at `completed`.
     fn progress(&self, trace: RequestTrace, completed: Instant) -> Progress {
         let instant = |nanoseconds| self.started + Duration::from_nanos(nanoseconds);
         let entry = (trace.index != 0).then_some((trace.index, trace.number));
@@ -76,19 +76,19 @@ impl Clock {
     }
 }
 
-/// Who waits for which answer.
+/// The clients that wait for a reply, by the tag of their request.
 type Waiting = NumberMap<RequestTag, Waiter>;
 
 enum Waiter {
-    /// A request, with the bytes that it counts for in the inbox.
+    /// One request, and its bytes in the inbox's accounting.
     Request((Completion, Class), usize),
-    /// Reads that share one question.
+    /// Linearizable reads that share one read index request.
     Reads(Vec<(Completion, Class)>),
 }
 
 impl Waiter {
-    /// What its requests count for in the inbox.
-    fn places(&self) -> impl Iterator<Item = (Class, usize)> {
+    /// The class and the bytes with which each request counts against the inbox's limits.
+    fn weights(&self) -> impl Iterator<Item = (Class, usize)> {
         let (requests, weight) = match self {
             Waiter::Request(request, weight) => (std::slice::from_ref(request), *weight),
             Waiter::Reads(reads) => (reads.as_slice(), 0),
@@ -96,7 +96,7 @@ impl Waiter {
         requests.iter().map(move |(_, class)| (*class, weight))
     }
 
-    /// A client that does not wait any more needs no answer.
+    /// Sends the reply. A client that has stopped waiting is ignored.
     fn complete(self, answer: Answered, progress: Option<Progress>) {
         let send = |completion: Completion, answer| drop(completion.send((answer, progress.map(Box::new))));
         match self {
@@ -106,51 +106,51 @@ impl Waiter {
     }
 }
 
-/// What the turns keep between them.
+/// State that lasts from one turn to the next.
 #[derive(Default)]
 pub(in crate::shell) struct Turns {
     taken: Taken,
     waiting: Waiting,
-    /// When the poller's timer expires, by [`Clock`].
+    /// The expiry of the poller's timer, in nanoseconds of [`Clock`].
     timer: u64,
 }
 
-/// What a turn works with.
+/// The member, and the receivers of its effects. Only the thread that runs the turn has access.
 pub(in crate::shell) struct Core {
     pub(in crate::shell) member: Member,
     pub(in crate::shell) clock: Clock,
     pub(in crate::shell) shared: Arc<Shared>,
     pub(in crate::shell) turns: Turns,
-    /// For the log. The event loop takes them after each turn.
+    /// Writes for the log. The event loop takes them after each turn.
     pub(in crate::shell) writes: Vec<Write<Batch>>,
     pub(in crate::shell) fetches: Sender<Fetch>,
     pub(in crate::shell) log_index: LogIndex,
     pub(in crate::shell) transport: Arc<Transport>,
     pub(in crate::shell) store: Store,
     pub(in crate::shell) snapshot_sender: SnapshotSender,
-    /// To the continuous backup, if there is one.
+    /// The queue of the continuous backup, if one is configured.
     pub(in crate::shell) archive: Option<AppliedQueue>,
     pub(in crate::shell) diary: DiarySender,
     pub(in crate::shell) sync_times: Arc<SyncTimes>,
     pub(in crate::shell) runtime: tokio::runtime::Handle,
     pub(in crate::shell) published: watch::Sender<Arc<View>>,
-    /// How far the log went that was found at the start. Until the state is there it grows fast. Where a leader cuts some of
-    /// that log off, as many new entries have to come first.
-    pub(in crate::shell) reading_in: Option<(u64, Option<LargePages>)>,
-    /// Told once, when the member had to stop by itself.
+    /// The last log index at the start, until the state has reached it. The state grows fast during this replay, so
+    /// large pages are allowed. If a leader truncates that log, the replay lasts until new entries reach the index.
+    pub(in crate::shell) replaying: Option<(u64, Option<LargePages>)>,
+    /// Set once, when the member stops by itself.
     pub(in crate::shell) fatal: watch::Sender<Option<Fatal>>,
-    /// No turn is further away than this, so that signs of life are passed on in time.
+    /// The longest time between two turns. Lease keepalives wake no thread, and rely on this bound.
     pub(in crate::shell) max_wait: Duration,
 }
 
 impl Core {
-    /// Runs the turn that has begun in the inbox. False if the member is told to stop, or has to.
+    /// Runs the turn that `Inbox::begin_turn` has granted. Returns false if the member must stop.
     pub(in crate::shell) fn turn(&mut self) -> bool {
         let Turns { taken, waiting, .. } = &mut self.turns;
         self.shared.inbox.take(taken);
         let began = Instant::now();
         let now = self.clock.at(began);
-        let mut goes_on = true;
+        let mut keeps_running = true;
         if let Some((newest, worst)) = self.sync_times.take() {
             self.member.step(now, Event::Synced { newest, worst });
         }
@@ -161,7 +161,7 @@ impl Core {
             if let Event::Connected(peer) = posted.event {
                 self.transport.open(peer);
             }
-            goes_on &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
+            keeps_running &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
             self.member.step(now, posted.event);
         }
         if !taken.reads.is_empty() {
@@ -179,15 +179,15 @@ impl Core {
         let mut effects = self.member.drain(now);
         self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
         self.show_confirmation(now, began);
-        goes_on &= self.carry_out(effects);
+        keeps_running &= self.carry_out(effects);
         let ended = Instant::now();
         self.member.turn_ended(self.clock.nanoseconds(ended));
         self.shared.timings.turns.note(ended.duration_since(began));
-        goes_on
+        keeps_running
     }
 
-    /// Says whether the next turn is due at once. If not, the timer expires in time for it. Setting it is a system call, so a timer
-    /// that is too early stays.
+    /// Returns whether the next turn is due at once, and otherwise sets the timer for it. A timer that expires too
+    /// early is left alone, because setting it costs a system call.
     pub(in crate::shell) fn schedule(&mut self, poller: &Poller) -> bool {
         let now = self.clock.nanoseconds(Instant::now());
         let wait = Duration::from_nanos(self.member.deadline().saturating_sub(now)).min(self.max_wait);
@@ -199,7 +199,7 @@ impl Core {
         wait.is_zero()
     }
 
-    /// Refuses requests from now on, and answers those that wait.
+    /// Refuses new requests, and fails the waiting ones with an unknown outcome.
     pub(in crate::shell) fn stop(self) {
         self.shared.confirmed_until.store(0, Ordering::Release);
         self.shared.inbox.close();
@@ -208,14 +208,15 @@ impl Core {
         }
     }
 
-    /// Tells other threads until when this member may act as leader. `began` is `now` by their clock.
+    /// Publishes until when this member may act as leader. `began` is the same moment as `now`.
     fn show_confirmation(&self, now: Now, began: Instant) {
         let began = u64::try_from(began.duration_since(self.shared.started).as_nanos()).unwrap_or(u64::MAX);
         let left = self.member.confirmed_until().checked_sub(now.nanoseconds);
         self.shared.confirmed_until.store(left.map_or(0, |left| began.saturating_add(left)), Ordering::Release);
     }
 
-    /// Runs a decision that takes long on a thread of its own. A leader has one at a time. False if no thread can be started.
+    /// Prepares a long request on a thread of its own. A leader has one such job at a time. Returns false if the thread
+    /// cannot be started.
     fn run_job(&self, job: Job) -> bool {
         let shared = Arc::clone(&self.shared);
         let thread = std::thread::Builder::new().name("decision".into()).spawn(move || shared.inbox.post(job.run()));
@@ -223,27 +224,27 @@ impl Core {
         thread.map_err(failed).is_ok()
     }
 
-    /// Orders reads of the log. False if their thread is gone.
+    /// Passes reads to the log reader. Returns false if its thread has ended.
     fn fetch(&self, fetches: &[Fetch]) -> bool {
         let failed = |_| self.fatal.send_replace(Some(Fatal::Failed("the thread that reads the log is gone".into())));
         fetches.iter().try_for_each(|fetch| self.fetches.send(*fetch)).map_err(failed).is_ok()
     }
 
-    /// Carries out one drain, in the order that the member relies on. False if the member has to stop.
+    /// Carries out the effects of one turn. The member relies on this order. Returns false if the member must stop.
     fn carry_out(&mut self, effects: MemberEffects) -> bool {
         for entry in effects.diary {
             log_line(&entry);
             self.diary.write(entry);
         }
-        if let Some(why) = effects.fatal {
+        if let Some(reason) = effects.fatal {
             self.diary.flush();
-            // Nothing of this drain leaves: what the member would say can no longer be relied on.
-            error!("shutting down: {why}");
-            self.fatal.send_replace(Some(Fatal::Failed(why)));
+            // The other effects are dropped, because the member's output can no longer be trusted.
+            error!("shutting down: {reason}");
+            self.fatal.send_replace(Some(Fatal::Failed(reason)));
             return false;
         }
         self.transport.send(&effects.send);
-        // Only after what was said: whoever leaves is told of it.
+        // The peers change after the messages are sent, so that a removed member learns of its removal.
         if let Some(peers) = effects.peers {
             self.transport.follow(&self.runtime, &peers);
         }
@@ -255,21 +256,21 @@ impl Core {
         if let Some(starts) = effects.save_term_starts {
             self.runtime.spawn(self.store.clone().save_term_starts(starts));
         }
-        if let Some(order) = effects.save_snapshot {
-            self.store.clone().save(order);
+        if let Some(request) = effects.save_snapshot {
+            self.store.clone().save(request);
         }
-        if let Some(order) = effects.keep_diverged {
-            self.runtime.spawn(self.store.clone().keep_diverged(order));
+        if let Some(request) = effects.keep_diverged {
+            self.runtime.spawn(self.store.clone().keep_diverged(request));
         }
         for peer in effects.send_snapshot {
             self.runtime.spawn(self.snapshot_sender.clone().send(peer));
         }
         let mut published = None;
         let mut before = None;
-        let mut passed_on = None;
+        let mut replaced = None;
         if let Some(Published { state, index, term, members }) = effects.publish {
-            self.reading_in.take_if(|(newest, _)| *newest <= index);
-            if let Some((_, pages @ None)) = &mut self.reading_in {
+            self.replaying.take_if(|(newest, _)| *newest <= index);
+            if let Some((_, pages @ None)) = &mut self.replaying {
                 *pages = LargePages::for_state(state.bytes());
             }
             let view = Arc::new(View { state, index, term, members });
@@ -282,24 +283,24 @@ impl Core {
         if !effects.answers.is_empty() {
             self.answer(effects.answers, effects.request_traces);
         }
-        // Only now the watchers: an event of a later revision must not overtake an answer of an earlier one.
+        // Watchers come after replies: an event of a later revision must not overtake the reply of an earlier one.
         if let Some(view) = published {
             let is_watched = !self.shared.hub.pass(&view);
             if is_watched {
                 self.shared.hub.bridge(&self.published.borrow(), &view);
             }
-            passed_on = Some(pass_on(&self.published, view, is_watched));
+            replaced = Some(replace_view(&self.published, view, is_watched));
         }
         if !effects.discarded.is_empty() {
-            let_go(&self.runtime, (before, passed_on, effects.discarded));
+            drop_in_background(&self.runtime, (before, replaced, effects.discarded));
         }
         if let Some(status) = effects.status {
             self.shared.publish_status(status);
         }
-        if let Some(why) = effects.retired {
+        if let Some(reason) = effects.retired {
             self.diary.flush();
-            error!("shutting down: {why}");
-            self.fatal.send_replace(Some(Fatal::Removed(why)));
+            error!("shutting down: {reason}");
+            self.fatal.send_replace(Some(Fatal::Removed(reason)));
             return false;
         }
         if let Some(number) = effects.numbered {
@@ -310,11 +311,11 @@ impl Core {
         true
     }
 
-    /// Gives answers to those who wait for them, with the state that was just published.
+    /// Completes the waiting requests, with the state that was just published.
     fn answer(&mut self, answers: Vec<(RequestTag, Result<Answer, Failure>)>, traces: Vec<(RequestTag, RequestTrace)>) {
         let mut traces: NumberMap<RequestTag, RequestTrace> = traces.into_iter().collect();
         let view = self.shared.view.load_full();
-        let mut heard = Vec::with_capacity(answers.len());
+        let mut completed = Vec::with_capacity(answers.len());
         for (tag, answer) in answers {
             if matches!(answer, Ok(Answer::Barrier | Answer::Decided(_)))
                 && !self.shared.caught_up.load(Ordering::Relaxed)
@@ -322,12 +323,12 @@ impl Core {
                 self.shared.caught_up.store(true, Ordering::Release);
             }
             if let Some(waiter) = self.turns.waiting.remove(&tag) {
-                heard.push((waiter, answer, traces.remove(&tag)));
+                completed.push((waiter, answer, traces.remove(&tag)));
             }
         }
-        // First their places are free: a client that has its answer may ask again at once.
-        self.shared.inbox.answered(heard.iter().flat_map(|(waiter, ..)| waiter.places()));
-        for (waiter, answer, trace) in heard {
+        // Free the inbox's capacity first, because a client with a reply may send its next request at once.
+        self.shared.inbox.answered(completed.iter().flat_map(|(waiter, ..)| waiter.weights()));
+        for (waiter, answer, trace) in completed {
             let progress = trace.map(|trace| self.clock.progress(trace, Instant::now()));
             waiter.complete(answer.map(|answer| (answer, view.clone())), progress);
         }
@@ -342,9 +343,9 @@ fn log_line(entry: &DiaryEntry) {
     }
 }
 
-/// Puts a newer view in the place of the one that the watchers follow, and gives that one. Also where nobody is to be woken:
-/// else it would stay there, and everything that it alone can still see.
-fn pass_on<T>(published: &watch::Sender<Arc<T>>, newest: Arc<T>, wake: bool) -> Arc<T> {
+/// Replaces the view that the watch hub follows, and returns the old view. It does so without `wake` too, because the
+/// old view would keep outdated rows in memory.
+fn replace_view<T>(published: &watch::Sender<Arc<T>>, newest: Arc<T>, wake: bool) -> Arc<T> {
     let mut held = newest;
     published.send_if_modified(|shown| {
         std::mem::swap(shown, &mut held);
@@ -353,10 +354,9 @@ fn pass_on<T>(published: &watch::Sender<Arc<T>>, newest: Arc<T>, wake: bool) -> 
     held
 }
 
-/// Lets go of what may be the last reference to a great many rows: that takes as long as reading them all, so it is done on
-/// a thread for which nobody waits.
-fn let_go(runtime: &tokio::runtime::Handle, what: impl Send + 'static) {
-    runtime.spawn_blocking(move || drop(what));
+/// Drops a value on a blocking thread. Freeing the last reference to many rows takes as long as reading them.
+fn drop_in_background(runtime: &tokio::runtime::Handle, value: impl Send + 'static) {
+    runtime.spawn_blocking(move || drop(value));
 }
 
 #[cfg(test)]
@@ -368,22 +368,22 @@ mod tests {
     use tokio::runtime::Runtime;
     use tokio::sync::watch;
 
-    use super::{let_go, pass_on};
+    use super::{drop_in_background, replace_view};
 
-    /// Tells on which thread it goes.
-    struct Told(Sender<ThreadId>);
+    /// Reports the thread that drops it.
+    struct DropReporter(Sender<ThreadId>);
 
-    impl Drop for Told {
+    impl Drop for DropReporter {
         fn drop(&mut self) {
             self.0.send(thread::current().id()).expect("somebody waits");
         }
     }
 
     #[test]
-    fn a_view_that_wakes_nobody_takes_the_place_of_the_one_before_all_the_same() {
+    fn a_view_is_replaced_even_without_a_wake_up() {
         let (published, mut follow) = watch::channel(Arc::new(1));
         for (newest, wake) in [(2, false), (3, true), (4, false)] {
-            let before = pass_on(&published, Arc::new(newest), wake);
+            let before = replace_view(&published, Arc::new(newest), wake);
             assert_eq!((*before, Arc::strong_count(&before)), (newest - 1, 1), "nobody else holds it");
             assert_eq!(follow.has_changed().expect("it is followed"), wake);
             assert_eq!(**follow.borrow_and_update(), newest);
@@ -391,10 +391,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_let_go_of_goes_on_another_thread() {
+    fn a_background_drop_runs_on_another_thread() {
         let runtime = Runtime::new().expect("threads can be started");
-        let (tell, told) = channel();
-        let_go(runtime.handle(), Told(tell));
-        assert_ne!(told.recv().expect("it goes"), thread::current().id());
+        let (sender, receiver) = channel();
+        drop_in_background(runtime.handle(), DropReporter(sender));
+        assert_ne!(receiver.recv().expect("it goes"), thread::current().id());
     }
 }

@@ -1,5 +1,7 @@
-//! Committed entries on their way to a continuous backup: a queue that delays nobody. It holds a few entries, and of further ones
-//! only their places: those are read from the log. It may not know what becomes of them.
+//! The queue of applied entries for the continuous backup.
+//!
+//! It never blocks the member. It holds a few entries in memory, and only the index ranges of further ones. The
+//! backup's thread reads those from the log.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::RecvTimeoutError;
@@ -14,21 +16,21 @@ use super::reader::LogReader;
 
 /// Bytes of entries that wait in memory, and bytes of one read.
 const WAITING_BYTES_MAX: usize = 1 << 20;
-/// Ranges of the log that wait, one for each term; more are left out.
+/// Maximum queued ranges. Each term needs one. Entries beyond them are dropped.
 const RANGES_MAX: usize = 1024;
 /// An entry may be applied before this member's disk has it. The reader then looks again after this time.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// How long it waits for the disk after the member has stopped.
+/// How long the reader waits for the disk after the member has stopped.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNPOISONED: &str = "no holder of the queue panics";
 
 /// An entry that was committed and applied, by its index.
 pub type AppliedEntry = (u64, Entry<Batch>);
 
-/// The end of the queue that the member has: see [`crate::start_with`].
+/// The member's end of the queue: see [`crate::start_with`].
 pub struct AppliedQueue(Arc<Queue>);
 
-/// The other end.
+/// The backup's end of the queue.
 pub struct AppliedEntries(Arc<Queue>);
 
 #[derive(Default)]
@@ -42,12 +44,12 @@ struct Queue {
 struct Waiting {
     entries: VecDeque<AppliedEntry>,
     bytes: usize,
-    /// What follows `entries`.
+    /// The entries after `entries`, which must be read from the log.
     ranges: VecDeque<Fetch>,
     stopped: Option<Instant>,
 }
 
-/// A queue of bounded size. An entry that is purged from the log before its turn is left out, which shows as a gap.
+/// Creates the queue. An entry that is purged before the backup reads it is skipped, so the backup sees a gap.
 #[must_use]
 pub fn applied_queue() -> (AppliedQueue, AppliedEntries) {
     let queue = Arc::new(Queue::default());
@@ -84,7 +86,8 @@ impl Waiting {
         }
     }
 
-    /// The oldest range was read. After a failure it goes on with its last entry, which shows the gap.
+    /// Takes the entries that were read for the oldest range. After a failed read there are none, and the range skips
+    /// to its last entry, so that the backup sees the gap.
     fn fetched(&mut self, entries: &[Entry<Batch>]) {
         let mut range = self.ranges.pop_front().expect("only the reader takes a range");
         let first = range.first.index;
@@ -125,10 +128,10 @@ impl AppliedEntries {
         self.0.log.get().expect("the member has started").index.clone()
     }
 
-    /// Waits for the next entry, but no longer than this and a read of the disk.
+    /// Waits for the next entry, for at most `timeout` plus one read of the disk.
     ///
     /// # Errors
-    /// None came in time, or the member has stopped and none is left.
+    /// The wait times out, or the member has stopped and the queue is empty.
     pub fn next(&mut self, timeout: Duration) -> Result<AppliedEntry, RecvTimeoutError> {
         let began = Instant::now();
         loop {
@@ -157,7 +160,7 @@ impl AppliedEntries {
         }
     }
 
-    /// Entries up to `index` are of no use, so they need not be read from the disk.
+    /// Skips the entries up to `index` that would have to be read from the disk.
     pub fn skip_to(&mut self, index: u64) {
         let ranges = &mut self.0.lock().ranges;
         while ranges.pop_front_if(|range| range.last.0 <= index).is_some() {}

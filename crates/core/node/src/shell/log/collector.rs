@@ -6,7 +6,7 @@ use log::Record;
 use member::{Batch, Logged, decode_logged};
 use raft::{Entries, Entry, Fetch, Index};
 
-/// A read also ends at this number of entries: a tiny entry takes several times its weight in memory.
+/// Maximum entries of one read. A tiny entry takes several times its encoded size in memory.
 const ENTRIES_MAX: usize = 4096;
 
 /// Picks the entries of a read from records.
@@ -22,7 +22,7 @@ impl Collector<'_> {
         Collector { fetch, entries: Vec::new(), weight: 0, next: fetch.first.index }
     }
 
-    /// Breaks when the read is complete.
+    /// Takes the matching entries of a record. Returns `Break` when the read is complete.
     pub(super) fn add(&mut self, record: Record) -> ControlFlow<()> {
         let Collector { fetch, entries, weight, next } = self;
         if let Some(Logged::Write(write)) = decode_logged(record.bytes) {

@@ -1,6 +1,7 @@
-//! An index of the intact entries in segments that may be damaged anywhere. It may not know who needs them.
+//! An index of the intact entries in damaged segments, which a log repair reads.
 //!
-//! Each record names the id of the entry before its own. So it is of use without its neighbours, and in any order.
+//! Each record holds the ID of the entry before its first one. So a record is usable without its neighbours, and in any
+//! order.
 
 use std::ops::ControlFlow;
 
@@ -11,16 +12,16 @@ use raft::{Body, Entries, Fetch, Index, LogId, Membership, Span, Spans, Write};
 
 use super::collector::Collector;
 
-/// Bytes of the log from one remembered place to the next. A read skips up to this much.
+/// Bytes of log between two indexed records. A read scans up to this much before its first entry.
 pub(super) const PLACE_EVERY: u64 = 64 << 10;
 
-/// The intact entries of some segments of one folder. It takes memory for each 64 KiB of them, and for each term and hole.
+/// The intact entries of some segments of one folder. The index has one item for each 64 KiB, term and gap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IntactEntries {
     files: Vec<IndexedFile>,
     /// The ids of all entries.
     pub spans: Spans,
-    /// The newest membership, and the entry from which on it is known.
+    /// The newest membership, with the ID of the entry or snapshot that holds it.
     pub membership: Option<(LogId, Membership)>,
 }
 
@@ -29,17 +30,17 @@ struct IndexedFile {
     file: SegmentFile,
     /// Entries, with the offset of the record that holds the first of them.
     places: Vec<(Span, u64)>,
-    /// The end of the log when the segment was sealed, if that is certain.
+    /// The last entry of the log when the segment was sealed. `None` if no seal was found.
     last: Option<LogId>,
-    /// The live log has come that far again.
-    is_passed: bool,
+    /// The live log has reached `last` again, so the file can be removed.
+    is_superseded: bool,
 }
 
 impl IntactEntries {
     /// Reads these segments from their first byte to their last.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn index<S: Storage>(storage: &mut S, files: Vec<SegmentFile>) -> Result<IntactEntries, StorageError> {
         let mut all = IntactEntries::default();
         for file in files {
@@ -53,7 +54,7 @@ impl IntactEntries {
                 ControlFlow::Continue(())
             })?;
             let last = end.filter(|_| is_sealed).map(|end| end.last);
-            all.files.push(IndexedFile { file, places, last, is_passed: false });
+            all.files.push(IndexedFile { file, places, last, is_superseded: false });
         }
         Ok(all)
     }
@@ -87,7 +88,8 @@ impl IntactEntries {
         }
     }
 
-    /// The places of an entry. It has several if it was cut and written again, or if the log was damaged twice.
+    /// The files and offsets from which an entry can be read. There are several if it was truncated and written again,
+    /// or if the log was damaged twice.
     pub(in crate::shell) fn find(&self, id: LogId) -> Vec<(SegmentFile, u64)> {
         let places = self.files.iter().flat_map(|file| file.places.iter().map(move |place| (file, place)));
         places.filter(|(_, (span, _))| span.holds(id)).map(|(file, (_, offset))| (file.file.clone(), *offset)).collect()
@@ -101,25 +103,25 @@ impl IntactEntries {
         read_at(storage, &self.find(fetch.first), fetch)
     }
 
-    /// The live log has got a record. A segment is passed once the log holds its last entry, or a snapshot covers that place.
-    /// Each other entry of the segment comes before that one, or a leader had cut it.
+    /// Notes a write to the live log. A segment is superseded once the log holds its last entry, or a snapshot covers
+    /// that index. Each other entry of the segment precedes that entry, or a leader has truncated it.
     pub(in crate::shell) fn note_written(&mut self, write: &Write<Batch>) {
         let covered = write.base.as_ref().map_or(Index::ZERO, |base| base.last.index);
         for file in &mut self.files {
             let Some(last) = file.last else { continue };
             let position = last.index.0.checked_sub(write.previous.index.0 + 1);
             let entry = position.and_then(|position| write.append.get(usize::try_from(position).ok()?));
-            file.is_passed |= last.index <= covered || entry.is_some_and(|entry| entry.term == last.term);
+            file.is_superseded |= last.index <= covered || entry.is_some_and(|entry| entry.term == last.term);
         }
     }
 
-    /// Takes the segments that are not needed any more: the passed ones, or all once the live log `is_whole`.
+    /// Takes the superseded segments out of the index. With `is_whole` the live log misses no entry, and all are taken.
     pub(in crate::shell) fn take_unneeded(&mut self, is_whole: bool) -> Vec<SegmentFile> {
-        self.files.extract_if(.., |file| is_whole || file.is_passed).map(|file| file.file).collect()
+        self.files.extract_if(.., |file| is_whole || file.is_superseded).map(|file| file.file).collect()
     }
 }
 
-/// Reads from the first of these places that gives the first entry.
+/// Tries each file and offset, until one yields the first entry of `fetch`.
 pub(in crate::shell) fn read_at<S: Storage>(
     storage: &mut S,
     places: &[(SegmentFile, u64)],

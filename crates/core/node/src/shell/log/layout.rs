@@ -1,4 +1,4 @@
-//! Positions of the entries in the log, as far as a purge of segments and reads need them. It may not know the log itself.
+//! Positions of Raft entries in the log's segments, for reads and purges.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -15,15 +15,15 @@ pub struct LogIndex(Arc<Mutex<Places>>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::shell) struct Places {
-    /// Some records, each with the entry that it follows. Strictly increasing in both.
+    /// The indexed records, each with the index of the entry before it. Both values increase strictly.
     records: Vec<(Place, Index)>,
     /// The newest durable record, and the last entry of the log then.
     end: (Sequence, LogId),
     /// The entries in the segments that a repair has set aside.
     pub(in crate::shell) set_aside: IntactEntries,
-    /// The newest segment in which a reader has found damage. The writer leaves it, so that it can be purged.
+    /// The newest segment in which a reader has found damage. The writer seals it, so that it can be purged.
     pub(in crate::shell) damaged_generation: u64,
-    /// The member's newest commit, for the note behind the log.
+    /// The newest committed entry, for the log's end note.
     pub(in crate::shell) committed: LogId,
 }
 
@@ -44,13 +44,13 @@ impl LogIndex {
         self.lock().end.0
     }
 
-    /// A reader has found damage in the segment of this generation.
+    /// Records that the segment of this generation is damaged.
     pub(in crate::shell) fn note_damage(&self, generation: u64) {
         let places = &mut *self.lock();
         places.damaged_generation = places.damaged_generation.max(generation);
     }
 
-    /// Takes [`MemberEffects::committed`](crate::MemberEffects::committed).
+    /// Records [`MemberEffects::committed`](crate::MemberEffects::committed).
     pub fn note_commit(&self, committed: LogId) {
         self.lock().committed = committed;
     }
@@ -61,26 +61,30 @@ impl LogIndex {
     }
 }
 
-/// Where in the log the entries are, as far as giving back segments needs to know.
+/// The writer's knowledge of the log, from which it decides which segments can be purged.
 ///
-/// A log that begins in the middle is read from a record R on, as if it began behind R's `previous`. That gives the
-/// same result as the whole if (1) what is left holds a record with a base at or behind that place, and a ballot at or
-/// behind the newest before R, and (2) no later record reaches back before it. Every record carries the ballot, and for
-/// a base at entry C, R is the last record whose `previous` is at or before C and that is not behind the one that names the
-/// base. An earlier record that meets (2) does as well, so `index` holds only some of them, and the first of each segment.
+/// After a purge, a start replays from some record R, as if the log began after R's `previous`. The result equals that
+/// of a full replay under two conditions:
+///
+/// 1. The remaining records hold the newest ballot, and a base at or after R's `previous`.
+/// 2. No later record truncates the log to before R's `previous`.
+///
+/// Every record carries the ballot. For a base at entry C, R is the last record with `previous` at or before C, but no
+/// later than the record with the base. An earlier record that meets (2) works too. So `index` can be sparse, as long
+/// as it has the first record of each segment.
 #[derive(Debug, Default)]
 pub(in crate::shell) struct Layout {
     pub(in crate::shell) index: LogIndex,
-    /// The record with the newest base, and where that is.
+    /// The record with the newest base, and the index of that base.
     pub(in crate::shell) base: Option<(Sequence, Index)>,
-    /// What all of it promises together.
+    /// The ballot, the last entry and the commit that result from all records.
     pub(in crate::shell) promise: DurableMark,
-    /// The newest record that says that something was lost, as long as it is.
+    /// A record that marks acknowledged entries as missing, and the last of them. `None` once they are restored.
     pub(in crate::shell) missing: Option<(Sequence, LogId)>,
 }
 
 impl Layout {
-    /// A record was added behind the others.
+    /// Registers an appended record.
     pub(in crate::shell) fn add(&mut self, place: Place, write: &Write<Batch>) {
         let sequence = place.sequence;
         self.promise.add(write);
@@ -100,20 +104,20 @@ impl Layout {
         }
     }
 
-    /// A record was added that says that something was lost.
+    /// Registers a record that marks the entries up to `lost` as missing.
     pub(in crate::shell) fn add_missing(&mut self, sequence: Sequence, lost: LogId) {
         self.missing = Some((sequence, lost)).filter(|_| self.promise.last < lost);
     }
 
-    /// What was lost and is not back.
+    /// The last acknowledged entry, while the log has not reached it again.
     pub(in crate::shell) fn missing(&self) -> Option<LogId> {
         self.missing.map(|(_, lost)| lost)
     }
 
-    /// The record from which the log must be kept, for a log whose base is at `base` as the record `said` says.
-    pub(in crate::shell) fn keep_from(&self, base: Index, said: Sequence) -> Option<Sequence> {
+    /// The oldest record that a purge must keep, if `base_record` sets the log's base to `base`.
+    pub(in crate::shell) fn keep_from(&self, base: Index, base_record: Sequence) -> Option<Sequence> {
         let records = &self.index.lock().records;
-        let position = records.partition_point(|&(place, previous)| previous <= base && place.sequence <= said);
+        let position = records.partition_point(|&(place, previous)| previous <= base && place.sequence <= base_record);
         Some(records[position.checked_sub(1)?].0.sequence)
     }
 

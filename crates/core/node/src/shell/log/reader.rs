@@ -1,7 +1,7 @@
-//! Reading of entries that have left memory. It has a thread and files of its own, so neither the core thread nor a sync waits for
-//! it. It may not know what the entries are for.
+//! Reading of entries that were evicted from memory. The reader has its own thread and file handles, so neither a turn
+//! nor a sync waits for it.
 //!
-//! An entry is found by its index and its term. So records that were cut are skipped, although they still stand in the segments.
+//! Truncated entries remain in the segments. A read skips them, because it matches both index and term.
 
 use std::path::PathBuf;
 use std::sync::mpsc::Receiver;
@@ -21,10 +21,10 @@ const RETRIES: usize = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 impl LogIndex {
-    /// Reads the first entry of `fetch` and the following ones, to the end of the record in which they reach its weight.
+    /// Reads from the first entry of `fetch` to the end of the record in which the entries reach `fetch.weight` bytes.
     ///
     /// # Errors
-    /// The first entry is cut, purged or damaged, or the storage fails.
+    /// The first entry is truncated, purged or damaged, or the storage fails.
     pub fn read<S: Storage>(&self, storage: &mut S, fetch: &Fetch) -> Result<Entries<Batch>, String> {
         if matches!(fetch.reader, Reader::SetAside(_)) {
             let places = self.lock().set_aside.find(fetch.first);
@@ -68,7 +68,8 @@ impl LogReader {
         self.index.read(&mut folder, fetch)
     }
 
-    /// Serves the member until its core thread ends. At most two reads wait for each peer, and three for the member itself.
+    /// Serves the member until its core thread ends. At most two reads wait for each peer, and three for the member
+    /// itself.
     pub(in crate::shell) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
         for fetch in fetches {
             shared.inbox.post(Event::Fetched { fetch, entries: self.read(&fetch) });

@@ -1,4 +1,4 @@
-//! Connection setup between two members, in plain text or with TLS. It may not know who speaks on it, or what is said.
+//! Connection setup between two members, in plain text or with TLS.
 
 use std::io;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use tokio::time::timeout;
 use super::handshake::HandshakeError;
 use crate::Encryption;
 
-/// The addresses that a name stands for must be known within this time.
+/// Timeout for resolving a host name.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
-/// An attempt to connect to one of them is given up after this time.
+/// Timeout for connecting to one resolved address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A handshake is given up after this time.
+/// Timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where and how to try a peer.
+/// An address of a peer, and whether to use TLS there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     /// `host:port`.
@@ -25,7 +25,7 @@ pub(super) struct Route {
     pub(super) encrypted: bool,
 }
 
-/// How to try a peer that may be at these addresses, the best first.
+/// The routes to try, in the order of `addresses`. If TLS is optional, each address is tried with TLS and then without.
 pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option<&Encryption>) -> Vec<Route> {
     let forms: &[bool] = match encryption {
         None => &[false],
@@ -37,10 +37,10 @@ pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option
     routes.collect()
 }
 
-/// Dials. Each address that a name stands for has its own time, and finding them out has more: where one of the servers for
-/// names is gone, the system asks the next only after seconds.
+/// Connects to a peer. Each resolved address gets its own timeout. Resolving gets a longer one, because the system
+/// waits for seconds before it fails over to the next DNS server.
 pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Result<MaybeTls, HandshakeError> {
-    let found = timeout(RESOLVE_TIMEOUT, lookup_host(&route.address)).await.map_err(|_| HandshakeError::Late)??;
+    let found = timeout(RESOLVE_TIMEOUT, lookup_host(&route.address)).await.map_err(|_| HandshakeError::TimedOut)??;
     let mut problem = HandshakeError::Broken(io::Error::other("host name not found"));
     for address in found {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
@@ -52,7 +52,7 @@ pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Resu
                 };
             }
             Ok(Err(broken)) => problem = broken.into(),
-            Err(_) => problem = HandshakeError::Late,
+            Err(_) => problem = HandshakeError::TimedOut,
         }
     }
     Err(problem)
@@ -60,19 +60,19 @@ pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Resu
 
 async fn encrypt(mutual: &MutualTls, address: &str, socket: TcpStream) -> Result<MaybeTls, HandshakeError> {
     let encrypted =
-        timeout(HANDSHAKE_TIMEOUT, mutual.connect(address, socket)).await.map_err(|_| HandshakeError::Late)?;
+        timeout(HANDSHAKE_TIMEOUT, mutual.connect(address, socket)).await.map_err(|_| HandshakeError::TimedOut)?;
     encrypted.map_err(HandshakeError::Handshake)
 }
 
-/// Takes a connection that somebody dialled, encrypted if it begins so.
+/// Sets up an inbound connection. It uses TLS if its first bytes are a TLS handshake.
 pub(super) async fn take(socket: TcpStream, encryption: Option<&Encryption>) -> Result<MaybeTls, HandshakeError> {
     socket.set_nodelay(true)?;
     let encrypted =
-        timeout(HANDSHAKE_TIMEOUT, tls::begins_encrypted(&socket)).await.map_err(|_| HandshakeError::Late)?;
+        timeout(HANDSHAKE_TIMEOUT, tls::begins_encrypted(&socket)).await.map_err(|_| HandshakeError::TimedOut)?;
     if !encrypted? {
         return Ok(MaybeTls::Plain(socket));
     }
     let mutual = &encryption.ok_or(HandshakeError::Encrypted)?.mutual;
-    let encrypted = timeout(HANDSHAKE_TIMEOUT, mutual.accept(socket)).await.map_err(|_| HandshakeError::Late)?;
+    let encrypted = timeout(HANDSHAKE_TIMEOUT, mutual.accept(socket)).await.map_err(|_| HandshakeError::TimedOut)?;
     encrypted.map_err(HandshakeError::Handshake)
 }

@@ -1,16 +1,15 @@
-//! Handshake between two members, and the texts of its refusals. It may not know what is said afterwards.
+//! Handshake between two members, and its errors.
 //!
-//! The dialler sends the magic bytes, the version of the greeting and who it is; the other answers with one byte and what
-//! belongs to it. Numbers are little-endian.
+//! The connecting member (the *dialler*) sends a *greeting*: magic bytes, the greeting's version, and its identity. The
+//! listener responds with a code of one byte and a payload. Numbers are little-endian.
 //!
-//! Version 3: purpose, numbers, and texts with a length of two bytes. The answer is 0 for welcome, 1 for refused or 2 for removed,
-//! each of the latter two with the reason as text.
+//! - Version 3 has the purpose, four numbers, and three strings with a length of two bytes each. The response is 0
+//!   (accepted), 1 (refused) or 2 (removed). Codes 1 and 2 carry the reason as a string.
+//! - Version 4 has a length of four bytes, the same fields, and the dialler's release. Further bytes are left for later
+//!   releases. The response is 16 with a length and the listener's release, or 17 and 18 in place of 1 and 2.
 //!
-//! Version 4: a length (4), then the same fields and the dialler's release. What follows is of later releases. The answer is 16 for
-//! welcome, with the length and the release of the one who answers, or 17 and 18 in place of 1 and 2.
-//!
-//! Commit 82c7595 knows version 3 only, and refuses every other one with the answer 1. The dialler then greets it again with
-//! version 3. Both speak what both understand: see [`member::release`].
+//! Commit 82c7595 supports only version 3, and refuses others with code 1. The dialler then retries with version 3.
+//! Afterwards the members use only the formats that both support: see [`member::release`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,30 +27,30 @@ use super::peer_set::UNKNOWN_PEERS_MAX;
 use member::id_of;
 
 const MAGIC: [u8; 4] = *b"CNCL";
-/// The greeting that every release understands.
+/// The version of the greeting that every release supports.
 const FIRST: u16 = 3;
-/// The greeting that tells releases.
+/// The version of the greeting that includes the release.
 const NEWEST: u16 = 4;
-/// Bytes of such a greeting, and of the release in an answer.
+/// Maximum bytes of a greeting of version 4, and of the release in a response.
 const GREETING_MAX: usize = 16 * 1024;
 
-/// Answers: those of the first greeting, and what is added to them in answers to the newest one.
+/// Response codes of version 3. Version 4 adds [`TO_NEWEST`] to them.
 const WELCOME: u8 = 0;
 const REFUSED: u8 = 1;
 const REMOVED: u8 = 2;
 const TO_NEWEST: u8 = 16;
 const TEXT_MAX: usize = 512;
 
-/// How every release begins the refusal of a member that it knows with another data folder.
+/// The prefix of the refusal of a changed data folder. Diallers match on it, so no release may change it.
 pub(super) const OTHER_FOLDER: &str = "data folder of member";
 
-/// How requests of HTTP begin: probes and tools of other systems look for pages on the ports of members.
+/// The first bytes of HTTP requests. Probes and tools of other systems send them to the peer port.
 const HTTP: [[u8; 4]; 6] = [*b"GET ", *b"HEAD", *b"POST", *b"PUT ", *b"DELE", *b"OPTI"];
 const END_OF_HEAD: &[u8] = b"\r\n\r\n";
-/// So many bytes of such a request are taken.
+/// Maximum bytes that are read of an HTTP request.
 const REQUEST_MAX: u64 = 8 * 1024;
 
-/// What a connection is for.
+/// The use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// Messages of one lane.
@@ -60,33 +59,33 @@ pub(super) enum Purpose {
     Snapshot,
 }
 
-/// Who dials, whom, and for what.
+/// The content of a greeting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Handshake {
     /// The ensemble's name.
     pub(super) ensemble: String,
-    /// The ensemble's number; 0 while the dialler does not know it.
+    /// The ensemble's ID, or 0 while the dialler does not know it.
     pub(super) ensemble_id: u64,
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) purpose: Purpose,
-    /// The number of the dialler's data folder: see `peer_identity`.
+    /// The ID of the dialler's data folder: see `identity`.
     pub(super) folder: u64,
-    /// The dialler's name, for one who never heard of it.
+    /// The dialler's name, for a listener whose membership does not have it yet.
     pub(super) name: String,
-    /// Where the dialler is dialled in turn, for one who never heard of it.
+    /// The dialler's peer address, so that the listener can connect back.
     pub(super) address: String,
-    /// What the dialler understands.
+    /// The formats and tables that the dialler supports.
     pub(super) release: Release,
 }
 
-/// Why a connection between members did not come about, or ended.
+/// The reason why a peer connection failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum HandshakeError {
     #[error("{0}")]
     Broken(#[from] io::Error),
     #[error("handshake timed out")]
-    Late,
+    TimedOut,
     #[error("not a Conclave member: is a client using the peer port?")]
     Foreign,
     #[error("HTTP request on the peer port")]
@@ -99,7 +98,7 @@ pub(super) enum HandshakeError {
     Plain(NodeId),
     #[error("unsupported greeting {0} (supported: {FIRST} and {NEWEST}): start a newer version of this member")]
     Version(u16),
-    /// The one who answers knows the first greeting only.
+    /// The listener supports only version 3 of the greeting.
     #[error("the peer runs an older version: {0}")]
     Older(String),
     #[error("version mismatch: the version of member {} {why}. Upgrade that member", id_of(*.from))]
@@ -108,7 +107,7 @@ pub(super) enum HandshakeError {
         "wrong member: the peer expected member {} of ensemble {:?}, this is member {} of ensemble {:?}. Check members.peer",
         handshake.to.0, handshake.ensemble, own.0, ensemble
     )]
-    Stranger { handshake: Box<Handshake>, own: NodeId, ensemble: String },
+    WrongMember { handshake: Box<Handshake>, own: NodeId, ensemble: String },
     #[error("member {} connected to itself: duplicate members.peer, or a second process with the same ID", .0.0)]
     Itself(NodeId),
     #[error("unknown member {} of ensemble {:?}: add it with `conclave member add`", .0.from.0, .0.ensemble)]
@@ -148,8 +147,9 @@ pub(super) enum HandshakeError {
 }
 
 impl HandshakeError {
-    /// Only another folder tells the peer that this member has data. After a failed write, it just tries again.
-    pub(super) fn unmet(from: NodeId, why: PeerIdentityError) -> HandshakeError {
+    /// The error for a failed check of the dialler's data folder. The dialler concludes from `NotItself` that this
+    /// member has data, so a failed write gets another error, after which the dialler just retries.
+    pub(super) fn of_identity(from: NodeId, why: PeerIdentityError) -> HandshakeError {
         match why {
             PeerIdentityError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
             PeerIdentityError::Unwritten(_) => HandshakeError::Unsaved { from, why },
@@ -158,8 +158,9 @@ impl HandshakeError {
 }
 
 impl Handshake {
-    /// Whether the dialler looks for a newer member at this member's address, in an ensemble that exists. That member has this
-    /// member's id, unless this one takes `any_id`.
+    /// Whether the greeting assigns a new member number to this member (see `member::numbering`). It does if an
+    /// existing ensemble expects a higher number at this address. That number must have this member's ID, unless
+    /// `any_id` is set.
     pub(super) fn gives_number_to(&self, own: NodeId, any_id: bool) -> bool {
         let is_meant = id_of(self.to) == id_of(own) || (any_id && self.knows_ensemble());
         self.to > own && is_meant && self.ensemble_id != 0
@@ -195,10 +196,10 @@ impl Handshake {
         bytes
     }
 
-    /// Greets, and waits to be welcomed. Gives the release of the one who answers.
+    /// Sends the greeting, and returns the listener's release.
     ///
     /// # Errors
-    /// [`HandshakeError::Older`] if it understands the first greeting only, and `newest` was tried.
+    /// [`HandshakeError::Older`] if `newest` is set and the listener supports only version 3.
     pub(super) async fn send(&self, stream: &mut MaybeTls, newest: bool) -> Result<Release, HandshakeError> {
         stream.write_all(&self.encode(newest)).await?;
         stream.flush().await?;
@@ -218,7 +219,7 @@ impl Handshake {
         }
     }
 
-    /// Hears who dials.
+    /// Reads a greeting of either version.
     pub(super) async fn receive(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
         let mut magic = [0; 4];
         stream.read_exact(&mut magic).await?;
@@ -235,7 +236,7 @@ impl Handshake {
                 Handshake::read(&mut reader).ok_or(HandshakeError::Foreign)
             }
             version => {
-                // What else it says is taken unread: a connection that is closed on it is reset, and the refusal lost with it.
+                // Discard the rest: closing a socket with unread bytes resets it, and the refusal would be lost.
                 let _ = stream.read(&mut [0; 4 * TEXT_MAX]).await?;
                 Err(HandshakeError::Version(version))
             }
@@ -255,7 +256,7 @@ impl Handshake {
         Ok(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
     }
 
-    /// What stands behind the release is of later ones, and not for this one.
+    /// Decodes a greeting of version 4. It ignores trailing fields of later releases.
     fn read(reader: &mut Reader) -> Option<Handshake> {
         let purpose = Purpose::of(reader.u8()?)?;
         let from = reader.node()?;
@@ -269,7 +270,7 @@ impl Handshake {
         Some(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
     }
 
-    /// Answers a greeting with a welcome.
+    /// Accepts a greeting, in the version that the dialler used.
     pub(super) async fn welcome(stream: &mut MaybeTls, greeted_by: &Release, own: &Release) -> io::Result<()> {
         if greeted_by.newest == FIRST_VERSION {
             stream.write_u8(WELCOME).await?;
@@ -283,7 +284,8 @@ impl Handshake {
         stream.flush().await
     }
 
-    /// Answers a greeting with a refusal and its reason. `first`: it was the first greeting, or one that is not understood.
+    /// Refuses a greeting, with the reason. `first` selects the codes of version 3, which also serve for unknown
+    /// versions.
     pub(super) async fn refuse(stream: &mut MaybeTls, problem: &HandshakeError, first: bool) -> io::Result<()> {
         let code = if matches!(problem, HandshakeError::Removed(_)) { REMOVED } else { REFUSED };
         let mut bytes = vec![if first { code } else { TO_NEWEST + code }];
@@ -325,7 +327,7 @@ async fn get_counted(stream: &mut MaybeTls) -> Result<Bytes, HandshakeError> {
     Ok(bytes.into())
 }
 
-/// Tells whoever speaks HTTP to the port for members that there is no page, and where clients are served.
+/// Responds to an HTTP request on the peer port with 404 and the addresses for clients.
 pub(super) async fn reject_http(stream: &mut MaybeTls, clients: &BTreeMap<String, String>) -> io::Result<()> {
     let rest = drain_request(stream).await?;
     let served: Vec<String> = clients.iter().map(|(protocol, address)| format!("{protocol} at {address}")).collect();
@@ -334,13 +336,13 @@ pub(super) async fn reject_http(stream: &mut MaybeTls, clients: &BTreeMap<String
     let head = "HTTP/1.1 404 Not Found\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n";
     stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes()).await?;
     stream.shutdown().await?;
-    // A connection that is closed on bytes nobody has read is reset, and the answer lost with it: what still comes
-    // (the body of a request) is taken until the other side has heard and hangs up.
+    // Closing a socket with unread bytes resets it, and the response would be lost. So discard the request's body until
+    // the client closes.
     tokio::io::copy(&mut stream.take(rest), &mut tokio::io::sink()).await?;
     Ok(())
 }
 
-/// Takes the head of a request, in however many pieces it comes, and says how many bytes may follow it.
+/// Discards the head of an HTTP request. Returns the bytes that remain of [`REQUEST_MAX`].
 async fn drain_request(stream: &mut MaybeTls) -> io::Result<u64> {
     let mut head = Vec::new();
     let mut rest = stream.take(REQUEST_MAX);
@@ -352,7 +354,7 @@ async fn drain_request(stream: &mut MaybeTls) -> io::Result<u64> {
     Ok(rest.limit())
 }
 
-/// Longer texts are cut: names are bounded by the configuration, and the rest is for people.
+/// Appends a string, truncated to [`TEXT_MAX`] bytes. The configuration bounds names, so only error messages are cut.
 fn put_text(bytes: &mut Vec<u8>, text: &str) {
     let mut end = text.len().min(TEXT_MAX);
     while !text.is_char_boundary(end) {
@@ -387,12 +389,12 @@ mod tests {
 
     #[test]
     fn a_full_disk_at_the_first_meeting_is_not_taken_for_a_changed_data_folder() {
-        let says_changed = |why| HandshakeError::unmet(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
+        let says_changed = |why| HandshakeError::of_identity(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
         assert!(says_changed(PeerIdentityError::OtherFolder { known: 1, found: 2 }));
         assert!(!says_changed(PeerIdentityError::Unwritten(std::io::ErrorKind::StorageFull.into())));
     }
 
-    /// Sends a request piece by piece, of which only the last may be answered, and returns the answer.
+    /// Sends a request in pieces, asserts that no response comes before the last piece, and returns the response.
     async fn answer_to(pieces: &[&[u8]], last: &[u8]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -432,7 +434,7 @@ mod tests {
         }
     }
 
-    /// If one of these fails, members of two versions do not understand each other.
+    /// A failure of this test means that the wire format has changed incompatibly.
     #[test]
     fn greetings_are_encoded_so() {
         let hex = |newest| -> String { greeting().encode(newest).iter().map(|byte| format!("{byte:02x}")).collect() };
@@ -443,7 +445,7 @@ mod tests {
         assert_eq!(hex(true), format!("434e434c04004700000001{numbers}{texts}{release}"));
     }
 
-    /// Greets a member that hears the greeting and answers by `answer`.
+    /// Sends a greeting to a listener that runs `answer`.
     async fn greet<F>(newest: bool, answer: fn(MaybeTls) -> F) -> Result<Release, HandshakeError>
     where
         F: Future<Output = ()> + Send + 'static,
@@ -461,11 +463,11 @@ mod tests {
     async fn members_tell_each_other_their_releases() {
         let welcomed = |newest| async move {
             greet(newest, |mut stream| async move {
-                let heard = Handshake::receive(&mut stream).await.unwrap();
-                let is_first = heard.release.newest == FIRST_VERSION;
+                let received = Handshake::receive(&mut stream).await.unwrap();
+                let is_first = received.release.newest == FIRST_VERSION;
                 let release = if is_first { Release::first() } else { greeting().release };
-                assert_eq!(heard, Handshake { release, ..greeting() });
-                Handshake::welcome(&mut stream, &heard.release, &greeting().release).await.unwrap();
+                assert_eq!(received, Handshake { release, ..greeting() });
+                Handshake::welcome(&mut stream, &received.release, &greeting().release).await.unwrap();
             })
             .await
             .unwrap()
@@ -477,7 +479,7 @@ mod tests {
     #[tokio::test]
     async fn a_member_of_the_first_version_is_known_by_its_refusal() {
         let refused = greet(true, |mut stream| async move {
-            // What commit 82c7595 does with a version that it does not know.
+            // Commit 82c7595 treats an unknown version like this.
             let mut begin = [0; 6];
             stream.read_exact(&mut begin).await.unwrap();
             assert_eq!(begin[4..], [4, 0]);
@@ -489,14 +491,14 @@ mod tests {
         });
         assert!(matches!(refused.await, Err(HandshakeError::Older(_))));
         let removed = greet(true, |mut stream| async move {
-            let heard = Box::new(Handshake::receive(&mut stream).await.unwrap());
-            Handshake::refuse(&mut stream, &HandshakeError::Removed(heard), false).await.unwrap();
+            let received = Box::new(Handshake::receive(&mut stream).await.unwrap());
+            Handshake::refuse(&mut stream, &HandshakeError::Removed(received), false).await.unwrap();
         });
         assert!(matches!(removed.await, Err(HandshakeError::Expelled(why)) if why.contains("was removed")));
     }
 
     #[tokio::test]
-    async fn a_request_of_http_is_heard_out_before_it_is_answered() {
+    async fn an_http_request_is_read_before_it_is_answered() {
         let short: [&[u8]; 4] = [b"GET ", b"/version HTTP/1.1\r\n", b"Host: here\r", b"\n\r"];
         let with_a_body: [&[u8]; 1] = [b"POST /leases HTTP/1.1\r\nContent-Length: 4\r\n\r"];
         let endless: [&[u8]; 1] = [b"GET "];

@@ -1,14 +1,14 @@
-//! Identities of the peers' data folders, as this member first saw them. It may not know what a folder holds.
+//! The ID of each peer's data folder, as of its first connection.
 //!
-//! Invariant: **a member is its disk, not its name.** A member whose disk was lost has forgotten its votes and what it
-//! acknowledged; under its old id it could help to elect a leader that lacks committed entries. So every folder has a
-//! random number from when its log is made, members tell it when they greet, and each writes down, durably and before
-//! it says a word to the other, with which folder it first met it. Whoever comes with another is refused, for good: it
-//! joins as a new member, with a number of its own (see `numbering`). Only who was never met before is taken at its word;
-//! one that nobody in a majority has met has promised nobody in it anything.
+//! Invariant: **a member number belongs to one data folder.** A member with a new disk has forgotten its votes and
+//! acknowledgements. Under its old number, it could help to elect a leader that lacks committed entries.
 //!
-//! The numbers lie in a file of lines `member folder` and a last line with a checksum. Should it be damaged it is begun
-//! anew: it is a guard against one mistake, and not the only copy of anything.
+//! So every folder has a random ID, which the handshake carries. A member saves a peer's folder ID durably before it
+//! accepts the first connection. It always refuses that peer with another ID, and the peer must join under a new number
+//! (see `member::numbering`). Trusting the first connection is safe: the peer has promised this member nothing yet.
+//!
+//! The file has a line `member folder` for each peer, and a checksum. A damaged file is replaced by an empty one,
+//! because it only guards against an operator's mistake, and holds no data.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -19,17 +19,17 @@ use raft::NodeId;
 
 const FILE: &str = "known";
 const TITLE: &str = "conclave peers by data folder, format 1\n";
-/// Numbers are never given twice, so this is how many members there ever were.
+/// Maximum peers in the file, including removed ones. Beyond it, the lowest numbers are dropped.
 const MEMBERS_MAX: usize = 10_000;
 const FILE_MAX: u64 = 1 << 20;
 
-/// The peers that were met.
+/// The folder IDs of all peers that have ever connected.
 pub(in crate::shell) struct PeerIdentities<S> {
     storage: S,
     known: BTreeMap<NodeId, u64>,
 }
 
-/// Why a peer is not met.
+/// The reason why a peer's data folder is not accepted.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::shell) enum PeerIdentityError {
     #[error("expected data folder {known:016x}, found {found:016x}")]
@@ -39,7 +39,7 @@ pub(in crate::shell) enum PeerIdentityError {
 }
 
 impl<S: Storage> PeerIdentities<S> {
-    /// Reads who was met. The sentence says what was wrong with the file.
+    /// Loads the file. If it is damaged, the result has no peers, and a description of the damage.
     ///
     /// # Errors
     /// The storage fails.
@@ -60,21 +60,22 @@ impl<S: Storage> PeerIdentities<S> {
         Ok((PeerIdentities { storage, known }, problem))
     }
 
-    /// Forgets all peers, from the next meeting on also in the file. Only for a member that has promised nothing.
+    /// Forgets all peers. The file changes when the next peer is saved. This is safe only before the member's first
+    /// vote or acknowledgement.
     pub(in crate::shell) fn forget(&mut self) {
         self.known.clear();
     }
 
-    /// Whether [`meet`](PeerIdentities::meet) answers without the disk.
-    pub(in crate::shell) fn has_met(&self, peer: NodeId) -> bool {
+    /// Whether the peer is known, so that [`verify`](PeerIdentities::verify) does no I/O.
+    pub(in crate::shell) fn is_known(&self, peer: NodeId) -> bool {
         self.known.contains_key(&peer)
     }
 
-    /// A peer comes with this folder.
+    /// Checks the folder ID of a known peer, or saves that of a new peer.
     ///
     /// # Errors
-    /// It was met with another, or that it was met cannot be made durable.
-    pub(in crate::shell) fn meet(&mut self, peer: NodeId, folder: u64) -> Result<(), PeerIdentityError> {
+    /// The ID differs from the saved one, or cannot be saved.
+    pub(in crate::shell) fn verify(&mut self, peer: NodeId, folder: u64) -> Result<(), PeerIdentityError> {
         match self.known.get(&peer) {
             Some(&known) if known == folder => Ok(()),
             Some(&known) => Err(PeerIdentityError::OtherFolder { known, found: folder }),
@@ -112,7 +113,7 @@ fn decode(content: &[u8]) -> Option<BTreeMap<NodeId, u64>> {
         }
         known.insert(NodeId(peer.parse().ok()?), u64::from_str_radix(folder, 16).ok()?);
     }
-    // There is one way to write it down, and it includes the checksum.
+    // The encoding is canonical, so this comparison verifies the checksum too.
     (encode(&known).as_bytes() == content).then_some(known)
 }
 
@@ -125,14 +126,14 @@ mod tests {
     #[test]
     fn a_peer_that_comes_with_another_folder_is_refused_for_good() {
         let storage = MemoryStorage::new();
-        let (mut met, problem) = PeerIdentities::open(storage.clone()).expect("opens");
+        let (mut checked, problem) = PeerIdentities::open(storage.clone()).expect("opens");
         assert_eq!(problem, None);
-        met.meet(NodeId(2), 7).expect("it was never met");
-        let (mut met, _) = PeerIdentities::open(storage.crash(1)).expect("opens after a loss of power");
-        met.meet(NodeId(2), 7).expect("it is the same");
-        met.meet(NodeId(3), 9).expect("another may come");
+        checked.verify(NodeId(2), 7).expect("it was never met");
+        let (mut checked, _) = PeerIdentities::open(storage.crash(1)).expect("opens after a loss of power");
+        checked.verify(NodeId(2), 7).expect("it is the same");
+        checked.verify(NodeId(3), 9).expect("another may come");
         for _ in 0..2 {
-            let refused = met.meet(NodeId(2), 8).expect_err("its disk is another");
+            let refused = checked.verify(NodeId(2), 8).expect_err("its disk is another");
             assert!(matches!(refused, PeerIdentityError::OtherFolder { known: 7, found: 8 }), "{refused}");
         }
     }
@@ -140,15 +141,15 @@ mod tests {
     #[test]
     fn every_changed_byte_of_the_file_is_noticed() {
         let storage = MemoryStorage::new();
-        PeerIdentities::open(storage.clone()).expect("opens").0.meet(NodeId(2), 7).expect("writes");
+        PeerIdentities::open(storage.clone()).expect("opens").0.verify(NodeId(2), 7).expect("writes");
         let length = storage.content(FILE).expect("it is there").len();
         for at in 0..length {
             for cut in [true, false] {
                 let damaged = storage.fork();
                 damaged.edit(FILE, |bytes| if cut { bytes.truncate(at) } else { bytes[at] ^= 1 });
-                let (mut met, problem) = PeerIdentities::open(damaged.kill()).expect("opens");
+                let (mut checked, problem) = PeerIdentities::open(damaged.kill()).expect("opens");
                 assert!(problem.is_some(), "byte {at}");
-                met.meet(NodeId(2), 8).expect("nothing is known any more");
+                checked.verify(NodeId(2), 8).expect("nothing is known any more");
             }
         }
     }

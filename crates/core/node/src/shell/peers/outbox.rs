@@ -1,7 +1,7 @@
-//! Send queue of one lane to a peer, and its writes to the socket. It may not know what it says.
+//! Send queue of one lane to a peer, and its writes to the socket.
 //!
-//! The sender writes to the socket itself, because waking a task takes longer than the write. The lane's task writes only the
-//! bytes that the socket does not take at once.
+//! The sender writes to the socket itself, because waking a task takes longer than the write. The lane's task writes
+//! only the bytes that the socket does not take at once.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -17,17 +17,19 @@ use tokio::time::timeout;
 
 use member::wire::ping_frame;
 
-/// Pieces that are written in one go.
+/// Maximum buffers of one vectored write.
 const SLICES: usize = 64;
 
-/// One lane's queue.
+/// The send queue of one lane.
 ///
-/// Invariants: bytes leave in the order they were pushed, because whoever writes holds the lock; a frame that was begun
-/// is finished on the same connection, or lost with it; a closed box has no socket, whatever its task is still at.
+/// Invariants:
+/// - Bytes leave in the order of `push`, because each writer holds the lock.
+/// - A frame is sent on one connection, or is lost with it.
+/// - A closed outbox has no socket, even if the lane's task has not noticed yet.
 #[derive(Default)]
 pub(super) struct Outbox {
     queue: Mutex<Queue>,
-    /// The socket took less than there was: the lane's task goes on.
+    /// Wakes the lane's task after a partial or failed write.
     left_over: Notify,
 }
 
@@ -35,18 +37,18 @@ pub(super) struct Outbox {
 struct Queue {
     parts: VecDeque<Bytes>,
     bytes: usize,
-    /// Messages are taken.
+    /// Whether `push` accepts messages.
     open: bool,
-    /// Where they go, unless the box is closed.
+    /// `None` while the outbox is closed.
     stream: Option<Arc<TcpStream>>,
-    /// What encrypts them on their way, if anything does.
+    /// `None` without TLS.
     encryptor: Option<Encryptor>,
-    /// The lane's task is at it.
+    /// The socket is full, and the lane's task has taken over the writing.
     stalled: bool,
 }
 
 impl Outbox {
-    /// Queues a message, if messages are taken, and says whether more than `limit` bytes wait now.
+    /// Encodes and queues a message, if the outbox is open. Returns whether the queue now exceeds `limit` bytes.
     pub(super) fn push(&self, message: impl FnOnce() -> Vec<Bytes>, limit: usize) -> bool {
         let mut queue = self.lock();
         if !queue.open {
@@ -58,51 +60,50 @@ impl Outbox {
         queue.bytes > limit
     }
 
-    /// Whether messages are taken, and fewer than `limit` bytes wait.
+    /// Whether the outbox is open and holds fewer than `limit` bytes.
     pub(super) fn has_room(&self, limit: usize) -> bool {
         let queue = self.lock();
         queue.open && queue.bytes < limit
     }
 
-    /// Writes what waits, as far as the socket takes it at once.
+    /// Writes as much of the queue as the socket accepts without blocking.
     pub(super) fn flush(&self) {
         let mut queue = self.lock();
         if queue.stalled || queue.parts.is_empty() {
             return;
         }
         if !matches!(queue.write(), Ok(true)) {
-            // What went wrong, the task finds out by itself.
+            // The task repeats the write, and so sees an error itself.
             queue.stalled = true;
             self.left_over.notify_one();
         }
     }
 
-    /// Takes messages from now on.
+    /// Accepts messages from now on.
     pub(super) fn open(&self) {
         self.lock().open = true;
     }
 
-    /// What is said goes onto this socket from now on, encrypted if there is something to encrypt it with.
+    /// Sets the socket of a new connection, with its TLS state if it has one.
     pub(super) fn attach(&self, stream: &Arc<TcpStream>, encryptor: Option<Encryptor>) {
         let mut queue = self.lock();
         queue.stream = Some(stream.clone());
         queue.encryptor = encryptor;
     }
 
-    /// Forgets everything, the socket too, and takes no messages.
+    /// Drops the queue and the socket, and accepts no more messages.
     pub(super) fn close(&self) {
         *self.lock() = Queue::default();
     }
 
-    /// The lane's task: writes what could not be written at once onto the socket that was attached, and a sign of life
-    /// after each span without such.
+    /// The lane's task: finishes partial writes, and sends a ping after each `ping_every` without one.
     ///
     /// # Errors
-    /// It goes on until the connection ends, or the box is closed.
+    /// The connection has ended, or the outbox is closed. The task never returns otherwise.
     pub(super) async fn serve(&self, stream: &Arc<TcpStream>, ping_every: Duration) -> io::Result<Infallible> {
         loop {
             let left_over = self.left_over.notified();
-            if self.go_on(stream)? {
+            if self.resume_writing(stream)? {
                 if timeout(ping_every, left_over).await.is_err() {
                     self.attached_to(stream)?.push(Bytes::copy_from_slice(&ping_frame()));
                 }
@@ -112,14 +113,15 @@ impl Outbox {
         }
     }
 
-    fn go_on(&self, stream: &Arc<TcpStream>) -> io::Result<bool> {
+    fn resume_writing(&self, stream: &Arc<TcpStream>) -> io::Result<bool> {
         let mut queue = self.attached_to(stream)?;
         let done = queue.write()?;
         queue.stalled = !done;
         Ok(done)
     }
 
-    /// The queue, unless it was closed: whoever did may be ahead of the lane's task by as long as the process was stopped.
+    /// Locks the queue if `stream` is still its socket. Another thread may have closed the outbox since the task last
+    /// ran.
     fn attached_to(&self, stream: &Arc<TcpStream>) -> io::Result<MutexGuard<'_, Queue>> {
         let queue = self.lock();
         match &queue.stream {
@@ -139,7 +141,7 @@ impl Queue {
         self.parts.push_back(part);
     }
 
-    /// Writes as much as the socket takes; says whether that was all.
+    /// Writes as much as the socket accepts. Returns whether everything is written.
     fn write(&mut self) -> io::Result<bool> {
         let Some(stream) = self.stream.clone() else { return Err(io::ErrorKind::NotConnected.into()) };
         loop {
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_limit_that_is_passed_is_told_and_a_closed_box_is_empty() {
+    async fn an_exceeded_limit_is_reported_and_a_closed_outbox_is_empty() {
         let outbox = Outbox::default();
         outbox.open();
         assert!(!outbox.push(|| vec![Bytes::from_static(b"1234")], 4));
@@ -247,10 +249,10 @@ mod tests {
         outbox.open();
         assert!(!outbox.push(|| vec![Bytes::from_static(b"1234")], 4));
     }
-    /// On a thread of its own: a task that never gives way is to fail this test, not to hang it.
+    /// The runtime has its own thread, so that a task that never yields fails this test and does not hang it.
     #[test]
     fn a_box_that_was_closed_before_its_task_runs_again_ends_the_task() {
-        let (told, ended) = std::sync::mpsc::channel();
+        let (sender, ended) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(async {
@@ -263,7 +265,9 @@ mod tests {
                     tokio::time::sleep(ping_every * 3).await;
                     outbox.close();
                 };
-                told.send(tokio::join!(outbox.serve(&near, ping_every), closing).0.map_err(|end| end.kind())).unwrap();
+                sender
+                    .send(tokio::join!(outbox.serve(&near, ping_every), closing).0.map_err(|end| end.kind()))
+                    .unwrap();
             });
         });
         let Err(end) = ended.recv_timeout(Duration::from_secs(20)).expect("the task ends");

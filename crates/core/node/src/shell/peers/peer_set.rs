@@ -1,9 +1,9 @@
-//! Set of the current peers: the known members, and unknown ones that joined after the newest membership that this member has. It
-//! may not know how a connection is made.
+//! The set of current peers, and the connection state of each.
 //!
-//! Invariant: **whoever is behind can be told.** A member that was away while all others were replaced, or one that
-//! begins with a snapshot from before, does not know the leader of today by its log. It learns of it only from the
-//! entries that this leader sends, so it must let it in first.
+//! A *guest* is a peer that joined after the newest membership that this member has.
+//!
+//! Invariant: **a lagging member can be reached by any leader.** After a long absence, its log may not name the current
+//! leader. Only that leader's entries can update its membership, so it must accept the leader as a guest first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -19,47 +19,49 @@ use crate::MemberAddress;
 use member::Peers;
 use member::release::Release;
 
-/// So many guests are received at a time: more than an ensemble has voters.
+/// Maximum number of guests. It exceeds the number of voters of an ensemble.
 pub(super) const UNKNOWN_PEERS_MAX: usize = 16;
-/// What is said to a peer, by lane.
+/// The lanes to each peer.
 pub(super) const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
 
-/// Who the peers are at present.
+/// The current peers, including guests. A change makes a new set.
 #[derive(Default)]
 pub(super) struct PeerSet {
     pub(super) peers: BTreeMap<NodeId, Arc<Peer>>,
-    /// What the member said of them last: whoever is not named there is a guest.
-    pub(super) said: Peers,
+    /// The member's newest list of peers. A peer that is not in it is a guest.
+    pub(super) membership: Peers,
 }
 
 /// One peer and the connections with it.
 pub(super) struct Peer {
     pub(super) id: NodeId,
-    /// Where it is dialled the next time. What stands with it stands, wherever it is said to be.
+    /// The address for the next attempt to connect. A change does not close established connections.
     address: ArcSwap<MemberAddress>,
-    /// The address in its last greeting. A member that has moved can tell the ensemble only once it is dialled there.
+    /// The address in the peer's last handshake. A peer that has moved needs connections there before it can update the
+    /// membership.
     announced: ArcSwapOption<String>,
-    /// Its tasks, to be ended when it is no peer any more.
+    /// The tasks that dial this peer. They are aborted when it leaves the set.
     tasks: Mutex<Vec<AbortHandle>>,
     pub(super) lanes: BTreeMap<Lane, Outbox>,
     established: Mutex<Connections>,
-    /// Counts the times that the connections were closed; every lane watches it.
+    /// Increases whenever the connections are closed. Each connection's task ends at the next change.
     pub(super) generation: watch::Sender<u64>,
-    /// Whether all four connections stand, and the member was told so. Changes under the lock of `established`.
+    /// Whether all four connections are established and `Event::Connected` is posted. It changes under the lock of
+    /// `established`.
     pub(super) connected: watch::Sender<bool>,
-    /// It dials, so it is there to be dialled: no lane need wait for its next attempt.
-    pub(super) there: Notify,
+    /// Notified at an inbound connection. The peer is evidently up, so the outbound lanes skip their backoff.
+    pub(super) is_up: Notify,
 }
 
-/// Which of the four connections stand.
+/// The established ones of a peer's four connections.
 #[derive(Default)]
 pub(super) struct Connections {
     pub(super) established: BTreeSet<(Lane, Direction)>,
-    /// What the peer understands, as it said last.
+    /// The release in the peer's last handshake.
     pub(super) release: Option<Release>,
 }
 
-/// Seen from this member.
+/// The direction of a connection, seen from this member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Direction {
     Outbound,
@@ -67,10 +69,10 @@ pub(super) enum Direction {
 }
 
 impl PeerSet {
-    /// The circle once the member said who belongs. Whoever it still has not heard of stays.
-    pub(super) fn follow(&self, own: NodeId, said: &Peers) -> PeerSet {
-        let mut peer_set = PeerSet { said: said.clone(), ..PeerSet::default() };
-        for address in said.list.iter().filter(|address| address.id != own) {
+    /// The set for a new membership. Guests stay if their number is higher than any that the membership has assigned.
+    pub(super) fn follow(&self, own: NodeId, membership: &Peers) -> PeerSet {
+        let mut peer_set = PeerSet { membership: membership.clone(), ..PeerSet::default() };
+        for address in membership.list.iter().filter(|address| address.id != own) {
             let peer = match self.peers.get(&address.id) {
                 Some(known) => {
                     known.address.store(Arc::new(address.clone()));
@@ -80,7 +82,7 @@ impl PeerSet {
             };
             peer_set.peers.insert(address.id, peer);
         }
-        let newer = self.peers.range(NodeId(said.last_id.saturating_add(1))..);
+        let newer = self.peers.range(NodeId(membership.last_id.saturating_add(1))..);
         for (&id, peer) in newer.filter(|(id, _)| **id != own) {
             if peer_set.unknown_peers() == UNKNOWN_PEERS_MAX {
                 break;
@@ -90,7 +92,7 @@ impl PeerSet {
         peer_set
     }
 
-    /// The circle with whoever greets as a guest; `None` if there are too many.
+    /// The set with the dialler added as a guest. `None` if there are too many guests.
     pub(super) fn receive(&self, handshake: &Handshake) -> Option<PeerSet> {
         let address = MemberAddress {
             id: handshake.from,
@@ -99,17 +101,17 @@ impl PeerSet {
             client: BTreeMap::new(),
             priority: 0,
         };
-        let mut peer_set = PeerSet { peers: self.peers.clone(), said: self.said.clone() };
+        let mut peer_set = PeerSet { peers: self.peers.clone(), membership: self.membership.clone() };
         peer_set.peers.insert(handshake.from, Arc::new(Peer::new(address)));
         (peer_set.unknown_peers() <= UNKNOWN_PEERS_MAX).then_some(peer_set)
     }
 
     fn unknown_peers(&self) -> usize {
-        let known = |id: &NodeId| self.said.list.iter().any(|member| member.id == *id);
+        let known = |id: &NodeId| self.membership.list.iter().any(|member| member.id == *id);
         self.peers.keys().filter(|id| !known(id)).count()
     }
 
-    /// Who is in this circle and not in another.
+    /// The peers of this set that are not in `other`.
     pub(super) fn without<'a>(&'a self, other: &'a PeerSet) -> impl Iterator<Item = &'a Arc<Peer>> {
         self.peers.values().filter(|peer| !other.peers.contains_key(&peer.id))
     }
@@ -126,7 +128,7 @@ impl Peer {
             established: Mutex::default(),
             generation: watch::Sender::new(0),
             connected: watch::Sender::new(false),
-            there: Notify::new(),
+            is_up: Notify::new(),
         }
     }
 
@@ -142,7 +144,7 @@ impl Peer {
         self.announced.load().as_deref().cloned()
     }
 
-    /// The peer is dialled where it says it is, until the ensemble's log tells.
+    /// Uses the name and the address from the peer's handshake, until the next membership replaces them.
     pub(super) fn locate(&self, handshake: &Handshake) {
         let name = handshake.name.clone();
         let peer = handshake.address.clone();
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
     use crate::shell::peers::handshake::Purpose;
 
-    fn said(ids: &[u64], last_id: u64) -> Peers {
+    fn membership(ids: &[u64], last_id: u64) -> Peers {
         let address = |&id: &u64| MemberAddress {
             id: NodeId(id),
             name: format!("m{id}"),
@@ -198,35 +200,35 @@ mod tests {
     }
 
     #[test]
-    fn a_guest_stays_until_the_log_tells_of_it_and_goes_when_it_tells_of_its_removal() {
-        let peer_set = PeerSet::default().follow(NodeId(1), &said(&[1, 2, 3], 3));
+    fn a_guest_stays_until_the_membership_shows_its_removal() {
+        let peer_set = PeerSet::default().follow(NodeId(1), &membership(&[1, 2, 3], 3));
         let peer_set = peer_set.receive(&greeting(6)).expect("there is room");
         assert_eq!(ids(&peer_set), [2, 3, 6]);
         let guest = peer_set.peers[&NodeId(6)].clone();
-        let peer_set = peer_set.follow(NodeId(1), &said(&[1, 2, 5], 5));
+        let peer_set = peer_set.follow(NodeId(1), &membership(&[1, 2, 5], 5));
         assert_eq!(ids(&peer_set), [2, 5, 6]);
-        let known = peer_set.follow(NodeId(1), &said(&[1, 5, 6], 6));
+        let known = peer_set.follow(NodeId(1), &membership(&[1, 5, 6], 6));
         assert!(Arc::ptr_eq(&known.peers[&NodeId(6)], &guest), "its connections stand");
         assert_eq!(guest.address().peer, "m6:7271");
-        let mut moved = said(&[1, 5, 6], 6);
+        let mut moved = membership(&[1, 5, 6], 6);
         moved.list[2].peer = "elsewhere:7271".to_owned();
         assert!(Arc::ptr_eq(&known.follow(NodeId(1), &moved).peers[&NodeId(6)], &guest), "they stand though it moves");
         assert_eq!(guest.address().peer, "elsewhere:7271");
-        let removed = peer_set.follow(NodeId(1), &said(&[1, 5], 6));
+        let removed = peer_set.follow(NodeId(1), &membership(&[1, 5], 6));
         assert_eq!(ids(&removed), [5]);
         assert_eq!(peer_set.without(&removed).map(|peer| peer.id.0).collect::<Vec<_>>(), [2, 6]);
     }
 
     #[test]
-    fn there_are_only_so_many_guests() {
-        let mut peer_set = PeerSet::default().follow(NodeId(1), &said(&[1, 2], 2));
+    fn the_number_of_guests_is_bounded() {
+        let mut peer_set = PeerSet::default().follow(NodeId(1), &membership(&[1, 2], 2));
         let last = 2 + UNKNOWN_PEERS_MAX as u64;
         for id in 3..=last {
             peer_set = peer_set.receive(&greeting(id)).expect("there is room");
         }
         assert!(peer_set.receive(&greeting(last + 1)).is_none());
-        // One of them becomes known: there is room again.
-        let peer_set = peer_set.follow(NodeId(1), &said(&[1, 3], 3));
+        // One guest enters the membership, which makes room for another.
+        let peer_set = peer_set.follow(NodeId(1), &membership(&[1, 3], 3));
         assert!(peer_set.receive(&greeting(last + 1)).is_some());
     }
 }

@@ -22,9 +22,9 @@ use crate::shell::snapshots::store::{KEPT, PIECE_BYTES, PIECE_TIMEOUT, Store, wi
 use crate::shell::snapshots::transfer_retry::TransferAttempts;
 use crate::shell::system::rate_limit::RateLimiter;
 
-/// The receiver must have checked and kept the whole within this time.
+/// Timeout for the receiver's confirmation, after the last piece.
 const KEPT_TIMEOUT: Duration = Duration::from_secs(300);
-/// After a failure the next attempt is made, and the leader is told of the last one, only after a pause.
+/// The pause after a failed attempt, before the retry or the report to the member.
 const PAUSE: Duration = Duration::from_secs(1);
 
 type SourceFile = SnapshotFile<<Folder as Storage>::File>;
@@ -35,7 +35,7 @@ pub(in crate::shell) struct SnapshotSender {
     store: Store,
     transport: Arc<Transport>,
     shared: Arc<Shared>,
-    /// To whom a snapshot is under way.
+    /// The peers with a transfer in progress.
     sending: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
@@ -44,7 +44,8 @@ impl SnapshotSender {
         SnapshotSender { store, transport, shared, sending: Arc::default() }
     }
 
-    /// Sends the newest snapshot to a peer, and reports. One that is under way to it already will be reported.
+    /// Sends the newest snapshot to a peer, and posts the result. If a transfer to that peer is running, only that one
+    /// reports.
     pub(in crate::shell) async fn send(self, to: NodeId) {
         if !self.sending().insert(to) {
             return;
@@ -60,31 +61,31 @@ impl SnapshotSender {
             Err(problem) => {
                 drop(counted);
                 warn!("cannot send a snapshot to member {}: {problem}", self.transport.name(to));
-                self.store.tell(to, true, SnapshotTransferStep::Failed { why: problem.to_string() });
+                self.store.report(to, true, SnapshotTransferStep::Failed { why: problem.to_string() });
                 let store = self.store.clone();
-                let doubting = spawn_blocking(move || store.recheck_newest());
-                let _ = tokio::join!(doubting, sleep(PAUSE));
+                let recheck = spawn_blocking(move || store.recheck_newest());
+                let _ = tokio::join!(recheck, sleep(PAUSE));
             }
         }
         self.sending().remove(&to);
         self.shared.inbox.post(Event::SnapshotSent { to, at, delivered: sent.is_ok() });
     }
 
-    /// The file stays the same, whatever newer ones are written meanwhile: what is across already counts.
+    /// Sends a file, with retries. It does not switch to a newer snapshot, so that each retry can resume.
     async fn send_file(&self, to: NodeId, file: SourceFile) -> Result<(), HandshakeError> {
         let file = Arc::new(file);
-        self.store.tell(to, true, SnapshotTransferStep::Began { total: file.length });
+        self.store.report(to, true, SnapshotTransferStep::Began { total: file.length });
         let mut attempts = TransferAttempts::default();
         loop {
             let mut at = 0;
             let Err(problem) = self.send_rest(to, &file, &mut at).await else {
-                self.store.tell(to, true, SnapshotTransferStep::Done);
+                self.store.report(to, true, SnapshotTransferStep::Done);
                 return Ok(());
             };
             if !attempts.broke(at) {
                 return Err(problem);
             }
-            self.store.tell(to, true, SnapshotTransferStep::Broke { at, why: problem.to_string() });
+            self.store.report(to, true, SnapshotTransferStep::Broke { at, why: problem.to_string() });
             sleep(PAUSE).await;
         }
     }
@@ -110,7 +111,7 @@ impl SnapshotSender {
         }
     }
 
-    /// Each piece is read while the one before goes out.
+    /// Sends the file from offset `at`, and advances `at`. Each piece is read while the previous one is sent.
     async fn send_pieces(
         &self,
         stream: &mut MaybeTls,
@@ -120,7 +121,7 @@ impl SnapshotSender {
     ) -> Result<(), HandshakeError> {
         let mut pace = RateLimiter::new(self.shared.limits.transfer_bytes_per_second);
         let began = Instant::now();
-        let mut told = Instant::now();
+        let mut reported_at = Instant::now();
         let read = async |at: u64| {
             let source = file.clone();
             spawn_blocking(move || source.read(at, PIECE_BYTES)).await.map_err(io::Error::other)?
@@ -132,7 +133,7 @@ impl SnapshotSender {
             sent?;
             *at = behind;
             crash_site("transfer.send.after-piece");
-            self.store.tell_now_and_then(to, true, *at, &mut told);
+            self.store.report_progress(to, true, *at, &mut reported_at);
             let ahead = pace.worked(piece.len(), began.elapsed());
             // Even a sleep of no length lasts until the runtime's next tick.
             if !ahead.is_zero() {

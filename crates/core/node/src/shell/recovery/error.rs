@@ -15,7 +15,7 @@ pub enum RecoveryError {
     /// The folder cannot be opened.
     #[error(transparent)]
     Folder(#[from] log::FolderError),
-    /// The log was set aside for one that has not taken its place.
+    /// `recover-majority` has moved the old log away, but has not installed the new one.
     #[error(
         "data folder {}: `conclave member recover-majority` was interrupted. Run it again",
         folder.display()
@@ -24,22 +24,22 @@ pub enum RecoveryError {
         /// The folder.
         folder: PathBuf,
     },
-    /// The folder is somebody else's, or its log cannot be read.
+    /// The folder belongs to another member, or its log cannot be read.
     #[error("data folder {}: {source}", folder.display())]
     Log {
         /// The folder.
         folder: PathBuf,
-        /// What is wrong.
+        /// The cause.
         source: Box<IdentityError>,
     },
-    /// Something that was acknowledged cannot be read, and cannot be fetched from peers either.
+    /// Acknowledged data cannot be read, and cannot be fetched from peers either.
     #[error("data folder {}: {damage}. Nothing was changed. {advice}", folder.display())]
     Damaged {
         /// The folder.
         folder: PathBuf,
-        /// What is wrong, with file and offset.
+        /// A description of the damage, with file and offset.
         damage: String,
-        /// Why this member does not heal it, and what to do.
+        /// The reason why the member cannot repair the damage, and the operator's next step.
         advice: &'static str,
     },
     /// The snapshots cannot be read.
@@ -47,10 +47,10 @@ pub enum RecoveryError {
     Snapshots {
         /// The folder.
         folder: PathBuf,
-        /// What is wrong.
+        /// The cause.
         source: io::Error,
     },
-    /// A snapshot without which the log is of no use may be whole, but cannot be read.
+    /// A snapshot that the log needs cannot be read, but may be intact.
     #[error(
         "snapshot folder {}: cannot read snapshot {file}: {problem}. Nothing was changed, because the file may be intact. \
          {advice}",
@@ -61,27 +61,27 @@ pub enum RecoveryError {
         folder: PathBuf,
         /// The snapshot.
         file: String,
-        /// Why it cannot be read.
+        /// The error of the read.
         problem: String,
-        /// What to do.
+        /// The operator's next step.
         advice: &'static str,
     },
-    /// What is known of the peers cannot be read.
+    /// The IDs of the peers' data folders cannot be read.
     #[error("peers folder {}: {source}", folder.display())]
     Peers {
         /// The folder.
         folder: PathBuf,
-        /// What is wrong.
+        /// The cause.
         source: io::Error,
     },
-    /// A record is whole, but says what no version up to this one writes.
+    /// A record has a valid checksum, but this version does not support its content.
     #[error("data folder {}: unsupported log record {sequence}: {why}", folder.display())]
     Record {
         /// The folder.
         folder: PathBuf,
-        /// Which record.
+        /// The record's sequence number.
         sequence: u64,
-        /// What is wrong with it.
+        /// The cause.
         why: String,
     },
 }

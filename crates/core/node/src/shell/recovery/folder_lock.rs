@@ -1,17 +1,20 @@
-//! A member that starts again in the same process waits for the folder of its snapshots. A thread of its last run may still hold it: the
-//! scrub and the snapshot writer have a low priority, and on a busy machine they end after the stop has given up on them.
+//! Waiting for the lock of the snapshot folder, when a member restarts within one process.
+//!
+//! A thread of the previous run may still hold the lock. The scrub and the snapshot writer have a low priority, so on a
+//! busy machine they can outlast the timeout of the stop.
 
 use std::time::{Duration, Instant};
 
 use log::{Folder, FolderError};
 
-/// How long a start waits for such a thread.
+/// How long a start waits for the lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Opens a folder, and waits while this process holds its lock. The caller has locked the log, so no other member runs on it.
+/// Opens a folder, and waits while this process holds its lock. The caller has locked the log, so no other member runs
+/// on it.
 pub(super) fn once_unlocked(mut open: impl FnMut() -> Result<Folder, FolderError>) -> Result<Folder, FolderError> {
     let own = format!("process {}", std::process::id());
     let begin = Instant::now();

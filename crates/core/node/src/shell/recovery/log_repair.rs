@@ -1,15 +1,17 @@
-//! Repair of a damaged log at the start, as far as the member's own disk can do it. It may not know how damage is found (see
-//! `recovery`), or how the peers give the rest (see `log_repair` in the crate `member`).
+//! The local part of the repair of a damaged log, at the start. The running member fetches the rest from its peers.
 //!
-//! A new log begins behind the newest snapshot. The old segments are set aside, and their intact entries are appended again, up to
-//! the first hole. So damage that the snapshot covers costs nothing, and the entries behind a hole wait until it is filled.
+//! A new log begins after the newest snapshot. The old segments are *set aside* (renamed), and their intact entries are
+//! appended again, up to the first gap. So damage that the snapshot covers loses nothing, and the entries after a gap
+//! wait until it is filled.
 //!
 //! Invariants:
-//! - **No segment is removed before the log holds its entries again**, or reaches as far as before by a leader's entries.
-//! - **A member never speaks for entries or votes that it cannot show.** The new log begins with the ballot, and names the last
-//!   acknowledged entry as *missing*. Until the log reaches that far, the member does not campaign, and votes only for a log that
-//!   does. The ballot stands in every record and in the note behind the last one, so it survives the loss of any of them. A member
-//!   whose log has lost its end with the note has forgotten its promises. It is refused, and joins as a new member.
+//! - **No segment is removed before the log holds its entries again**, or a leader's entries reach as far.
+//! - **A member never forgets a vote or an acknowledgement.** The new log begins with the ballot (term and vote), and
+//!   marks the last acknowledged entry as *missing*. Until the log reaches that entry, the member does not campaign,
+//!   and votes only for candidates whose log reaches it.
+//!
+//! Every record holds the ballot, and so does the end note after the last record. If the log's end is lost with its
+//! note, the member cannot know its promises. Its start is refused, and it must join as a new member.
 
 use std::path::Path;
 
@@ -25,11 +27,11 @@ use crate::{Batch, Options};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged, encode_missing, encode_records};
 
-/// For a member that has nobody to fetch anything from.
+/// Advice for a member without peers.
 const ALONE: &str = "The cluster has no other member to copy from: check the log with `conclave log verify`, or restore \
                      a backup with `conclave snapshot restore` into an empty data folder. `conclave member recover-majority` \
                      goes on with the writes before the damage";
-/// For a member that cannot know what it promised.
+/// Advice for a member whose votes are lost.
 pub(super) const JOIN_AS_NEW: &str = "The member's votes are lost, so it must not rejoin as it is: remove the member and add \
                                       it again with an empty data folder. If it is the only member, or the others have no \
                                       quorum, keep this folder for `conclave member recover-majority`, or restore a backup";
@@ -37,26 +39,26 @@ pub(super) const JOIN_AS_NEW: &str = "The member's votes are lost, so it must no
 /// Bytes of entries that are copied with one sync.
 const COPY_BYTES: usize = 1 << 20;
 
-/// What is wrong with a log.
+/// The input of a repair.
 pub(super) struct Damage<'a> {
-    /// In words, with file and offset.
-    pub(super) what: &'a str,
-    /// The newest snapshot that is whole.
+    /// A description of the damage, with file and offset.
+    pub(super) description: &'a str,
+    /// The newest intact snapshot.
     pub(super) snapshot: Option<&'a SnapshotMeta>,
 }
 
-/// Whose log it is.
+/// The folder and the options of the log to repair.
 pub(super) struct LogRepair<'a> {
     pub(super) folder: &'a Path,
     pub(super) options: &'a Options,
     pub(super) log_options: &'a log::LogOptions,
 }
 
-/// The promises of a member whose log may be damaged.
+/// The vote and the acknowledgements that a possibly damaged log records.
 pub struct Promises {
     /// Its newest ballot, the last entry that it acknowledged, and its newest commit.
     pub mark: DurableMark,
-    /// The end of its log is known. Otherwise it may have promised more.
+    /// Whether the end of the log was found. Otherwise the member may have promised more than `mark`.
     pub is_complete: bool,
     /// A record of an unknown format.
     pub unsupported: Option<Sequence>,
@@ -143,7 +145,7 @@ impl LogRepair<'_> {
     }
 
     fn refused(&self, damage: &Damage<'_>, advice: &'static str) -> RecoveryError {
-        RecoveryError::Damaged { folder: self.folder.to_owned(), damage: damage.what.to_owned(), advice }
+        RecoveryError::Damaged { folder: self.folder.to_owned(), damage: damage.description.to_owned(), advice }
     }
 
     fn unreadable(&self, source: log::OpenError) -> RecoveryError {
@@ -151,7 +153,8 @@ impl LogRepair<'_> {
     }
 }
 
-/// Appends the entries that were set aside, up to the first hole. A failed read or a full disk leaves the rest to the running member.
+/// Appends the entries that were set aside, up to the first hole. A failed read or a full disk leaves the rest to the
+/// running member.
 pub(super) fn append_intact_entries<S: Storage>(
     writer: &mut LogWriter<S>,
     log: &Recovered<Batch>,
@@ -174,12 +177,12 @@ pub(super) fn append_intact_entries<S: Storage>(
     Ok(())
 }
 
-/// The damage with its cost, for the diary.
-pub(super) fn report(what: &str, log: &Recovered<Batch>) -> String {
+/// Describes the damage and the lost entries, for the diary.
+pub(super) fn report(description: &str, log: &Recovered<Batch>) -> String {
     match log.missing {
-        None => format!("{what}; no acknowledged entry is lost"),
+        None => format!("{description}; no acknowledged entry is lost"),
         Some(lost) => format!(
-            "{what}; entries up to {lost} were acknowledged, and the log now ends at {}. The member keeps the other intact \
+            "{description}; entries up to {lost} were acknowledged, and the log now ends at {}. The member keeps the other intact \
              entries, copies the rest from its peers, and cannot become leader until then",
             log.last()
         ),

@@ -1,5 +1,25 @@
-//! Recovery at the start: reads the identity, the snapshots and the log of the data folder, and replays them for Raft and the
-//! state. It may not know how records lie in segments, nor what is done about damage (see `log_repair`).
+//! Recovery at the start: rebuilds Raft's log and the state from the data folder.
+//!
+//! # Problem
+//!
+//! Raft assumes that a member never forgets a vote or an acknowledged entry. But a crash can tear the last write, and a
+//! disk can damage any file. A member that just dropped unreadable entries could elect a leader that lacks commits.
+//!
+//! # Rule
+//!
+//! A member starts only if it knows its vote and the last entry that it has acknowledged. The steps are:
+//!
+//! 1. Check that the folder belongs to this member, and open the log. A torn last write was never acknowledged, and is
+//!    truncated.
+//! 2. Load the newest intact snapshot.
+//! 3. If the log is damaged, or begins after that snapshot, rebuild it from its intact records (see [`log_repair`]).
+//! 4. Replay (*fold*) the records into Raft's initial state. The running member applies the entries later.
+//!
+//! # Example
+//!
+//! The snapshot covers entry 50, the log ends at 100, and the record of entry 70 is damaged. The new log gets entries
+//! 51 to 69, and marks the entries up to 100 as missing. The old segments keep 71 to 100. The member fetches entry 70
+//! from a peer, and does not campaign before its log is complete. A member without peers refuses to start.
 
 pub(super) mod error;
 mod folder_lock;
@@ -28,27 +48,27 @@ use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged};
 
-/// For a member whose disk does not give a snapshot.
+/// Advice for a snapshot that cannot be read.
 const READ_AGAIN: &str = "Restart the member once the disk is readable. If the file is lost, move it out of the folder: the member \
                           then copies the data from its peers. Restore a single member from a backup";
-/// For a member that has a snapshot of another version.
+/// Advice for a snapshot in an unsupported format.
 const OTHER_VERSION: &str = "Start the version that wrote it";
 
-/// A member as its disk remembers it.
+/// The result of recovery.
 pub struct Recovery<S: Storage> {
-    /// Writes the log on.
+    /// The writer, positioned at the end of the log.
     pub writer: LogWriter<S>,
     /// The snapshots.
     pub snapshots: Snapshots<S>,
-    /// What consensus begins with.
+    /// Raft's initial ballot and log.
     pub consensus: Recovered<Batch>,
-    /// The state that goes with it.
+    /// The state of the loaded snapshot, or an empty state.
     pub state: State,
-    /// What was wrong with the disk and what was done about it, for the diary.
+    /// Descriptions of the damage that was found and repaired, for the diary.
     pub findings: Vec<String>,
 }
 
-/// Whether the old log is set aside and the new one has not taken its place.
+/// Whether `recover-majority` has moved the old log away, but has not installed the new one.
 fn is_half_done(data: &Path) -> bool {
     !data.join(LOG_FOLDER).exists() && unfinished_recovery(data).join(LOG_FOLDER).exists()
 }
@@ -68,13 +88,13 @@ pub(super) fn recover(
     recover_from(log, snapshots, options, name, protocols, salt)
 }
 
-/// Checks whose the folders are, and reads log and snapshot. Where they really are only errors tell.
+/// Recovers a member from the storages of its log and snapshots. `options.data` is used only in error messages.
 ///
-/// A damaged log is built again from the newest snapshot and its intact records. If acknowledged entries are lost, and there are
-/// peers to fetch them from, the member begins with [`Recovered::missing`].
+/// A damaged log is rebuilt from the newest snapshot and the intact records. If acknowledged entries are lost and the
+/// member has peers, it begins with [`Recovered::missing`].
 ///
 /// # Errors
-/// [`RecoveryError`] tells what is wrong, for people.
+/// See [`RecoveryError`].
 pub fn recover_from<S: Storage>(
     mut log: S,
     mut snapshots: S,
@@ -100,11 +120,11 @@ pub fn recover_from<S: Storage>(
         Ok(opened) => opened,
         Err(refused) => start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?,
     };
-    tell(&opened.1, &mut findings);
+    log_findings(&opened.1, &mut findings);
     let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
     let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
     check_history(&options.data, newest.as_ref().map(|(meta, _)| meta), consensus.committed)?;
-    findings.extend(damage.map(|what| log_repair::report(&what, &consensus)));
+    findings.extend(damage.map(|description| log_repair::report(&description, &consensus)));
     consensus.term_starts = snapshots.term_starts();
     let base = consensus.base.last.index;
     let state = match newest {
@@ -119,7 +139,7 @@ pub fn recover_from<S: Storage>(
     Ok(Recovery { writer, snapshots, consensus, state, findings })
 }
 
-/// Opens what is known of the peers' data folders, with what was wrong with it.
+/// Loads the IDs of the peers' data folders. The string describes damage to their file.
 pub(super) fn peers_folder(
     options: &Options,
     asks_to_join: bool,
@@ -128,14 +148,14 @@ pub(super) fn peers_folder(
     let opened = PeerIdentities::open(Folder::open(&folder)?);
     let (mut identities, problem) = opened.map_err(|source| RecoveryError::Peers { folder, source })?;
     if asks_to_join {
-        // A member that it met may have been restored since, under the same number with another folder.
+        // A known peer may have been restored from a backup since, with the same number and a new folder.
         identities.forget();
     }
     Ok((identities, problem))
 }
 
 type Found = Option<(SnapshotMeta, State)>;
-/// A log, what Raft begins with, and where the records stand.
+/// The result of a replay: Raft's initial state, the positions of the records, and the open log.
 type Folded<S> = (Recovered<Batch>, Layout, Log<S>);
 
 fn open_snapshots<S: Storage>(
@@ -155,7 +175,7 @@ fn open_snapshots<S: Storage>(
     Ok((snapshots, newest, findings))
 }
 
-/// What every step of a start needs to know.
+/// The inputs that all steps of recovery share.
 struct Start<'a> {
     folder: &'a Path,
     options: &'a Options,
@@ -170,7 +190,7 @@ impl Start<'_> {
         open_log(log, &identity, self.log_options.clone())
     }
 
-    /// The identity lies beside the log. Without both, a folder with snapshots would pass for a new one, and serve old data.
+    /// Refuses snapshots without a log and an identity file. Such a folder would count as new, and serve old data.
     fn check_log_exists<S: Storage>(&self, log: &mut S, snapshots: &mut S) -> Result<(), RecoveryError> {
         let folder = self.options.data.join(SNAPSHOT_FOLDER);
         let names = snapshots.list().map_err(|source| RecoveryError::Snapshots { folder, source })?;
@@ -192,8 +212,8 @@ impl Start<'_> {
         }
     }
 
-    /// Before a log is replaced: what that costs depends on the snapshots, and a disk that does not answer for a
-    /// moment is no reason to let go of anything.
+    /// Refuses to replace the log while a snapshot is unreadable. The error may be temporary, and a repair without that
+    /// snapshot would give up entries needlessly.
     fn check_read<S: Storage>(&self, snapshots: &Snapshots<S>) -> Result<(), RecoveryError> {
         let Some((file, problem)) = snapshots.unread() else { return Ok(()) };
         let other_version = problem.kind() == io::ErrorKind::Unsupported;
@@ -209,7 +229,7 @@ impl Start<'_> {
         log_repair::LogRepair { folder: self.folder, options: self.options, log_options: &self.log_options }
     }
 
-    /// Replaces a log that was refused for its damage, and opens the new one. `found` gets the damage in words.
+    /// Replaces a log that was refused for its damage, and opens the new one. `found` gets a description of the damage.
     fn replace_damaged_log<S: Storage>(
         &self,
         refused: LogRefused<S>,
@@ -228,12 +248,18 @@ impl Start<'_> {
         self.replace_log(storage, found.insert(damage.to_string()), newest)
     }
 
-    fn replace_log<S: Storage>(&self, mut log: S, what: &str, newest: &Found) -> Result<log::Opened<S>, RecoveryError> {
-        self.repair().replace_log(&mut log, &Damage { what, snapshot: newest.as_ref().map(|(meta, _)| meta) })?;
+    fn replace_log<S: Storage>(
+        &self,
+        mut log: S,
+        description: &str,
+        newest: &Found,
+    ) -> Result<log::Opened<S>, RecoveryError> {
+        self.repair()
+            .replace_log(&mut log, &Damage { description, snapshot: newest.as_ref().map(|(meta, _)| meta) })?;
         self.open(log).map_err(|refused| self.refused(refused.error))
     }
 
-    /// Folds what the log holds. A log that begins in the middle, at a place that no whole snapshot reaches, is replaced.
+    /// Replays the log. If no intact snapshot reaches the log's base, the log is replaced first.
     fn fold_or_start_anew<S: Storage>(
         &self,
         log: Log<S>,
@@ -248,9 +274,10 @@ impl Start<'_> {
             return Ok((consensus, layout, log));
         }
         self.check_read(snapshots)?;
-        let what = format!("the log starts after entry {base}, and no intact snapshot covers the entries before");
+        let description =
+            format!("the log starts after entry {base}, and no intact snapshot covers the entries before");
         let storage = log.close().map_err(|failure| self.failed(failure))?;
-        self.fold(self.replace_log(storage, found.insert(what), newest)?.0)
+        self.fold(self.replace_log(storage, found.insert(description), newest)?.0)
     }
 
     /// Continues a repair with the entries that this member has itself.
@@ -260,13 +287,14 @@ impl Start<'_> {
             return Ok((consensus, layout, log));
         }
         let mut writer = LogWriter::new(log, layout, self.options.limits.segment_bytes);
-        // Files that the snapshot covers make room for the copies.
+        // Removing the segments that the snapshot covers frees space for the copies.
         writer.remove_set_aside();
         log_repair::append_intact_entries(&mut writer, &consensus).map_err(|failure| self.failed(failure))?;
         self.fold(writer.into_log())
     }
 
-    /// Folds the records into what consensus begins with, and remembers where they stand. Only the newest entries stay in memory.
+    /// Replays the records into Raft's initial state, and indexes their positions. Only the newest entries stay in
+    /// memory.
     fn fold<S: Storage>(&self, mut log: Log<S>) -> Result<Folded<S>, RecoveryError> {
         let mut fold = LogReplay::new(self.options.initial_membership()).keeping(self.options.limits.log_memory_bytes);
         let mut layout = Layout::default();
@@ -305,7 +333,7 @@ impl Start<'_> {
     }
 }
 
-fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
+fn log_findings(report: &log::RecoveryReport, findings: &mut Vec<String>) {
     if let Some(cut) = &report.cut {
         let file = &cut.file;
         let offset = cut.offset;
@@ -325,7 +353,7 @@ fn tell(report: &log::RecoveryReport, findings: &mut Vec<String>) {
     info!("log opened: {} segments, newest record {}", report.segments, report.last);
 }
 
-/// Lets one record take effect, or says why it cannot.
+/// Replays one record. The error describes why it is invalid.
 pub(super) fn fold_record(
     fold: &mut LogReplay,
     layout: &mut Layout,

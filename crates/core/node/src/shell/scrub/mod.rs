@@ -1,5 +1,7 @@
-//! Scrubbing: reads the segments and snapshots again, slowly, and reports corruption to the member. It has a thread of low priority.
-//! `scrub_round` decides which files are read and what a result means. This file has the folders, the rate limit and the pauses.
+//! The scrub: rereads segments and snapshots slowly, and reports corruption to the member.
+//!
+//! [`round`] chooses the files and judges the results. This file runs it on a thread of low priority, with a rate
+//! limit.
 
 pub(super) mod round;
 
@@ -20,10 +22,10 @@ use crate::shell::snapshots::store::Store;
 use crate::shell::system::rate_limit::RateLimiter;
 use crate::shell::system::threads::lower_priority;
 
-/// How often a damaged segment is looked for, to see whether it is gone.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// The interval of the checks whether a damaged segment is purged.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// What the scrub's thread works with.
+/// The state of the scrub's thread.
 pub(super) struct Scrubber {
     log: PathBuf,
     snapshots: PathBuf,
@@ -34,7 +36,7 @@ pub(super) struct Scrubber {
     stopped: Receiver<()>,
 }
 
-/// The member stops.
+/// A wait was interrupted because the member stops.
 struct Stopped;
 
 impl Scrubber {
@@ -49,7 +51,7 @@ impl Scrubber {
             return;
         }
         lower_priority();
-        // The first round begins after a while, not beside a restart.
+        // Wait before the first round too, so that it does not slow down a restart.
         while self.rest(scrub_interval).is_ok() && self.round().is_ok() {}
     }
 
@@ -60,7 +62,7 @@ impl Scrubber {
         }
     }
 
-    /// Reads everything once, and does not end before what was damaged is gone.
+    /// Reads all files once, and then waits until the damaged segments are purged.
     fn round(&self) -> Result<(), Stopped> {
         let (Some(log), Some(snapshots)) = (look(&self.log), look(&self.snapshots)) else { return Ok(()) };
         let mut pace = RateLimiter::new(self.shared.limits.scrub_bytes_per_second);
@@ -70,20 +72,20 @@ impl Scrubber {
             match round.step() {
                 ScrubStep::Read(bytes) => self.rest(pace.worked(bytes, began.elapsed()))?,
                 ScrubStep::Snapshot { file, problem } => self.store.set_aside(file, problem),
-                ScrubStep::Over(told, damaged) => {
-                    self.shared.inbox.post(told);
+                ScrubStep::Over(report, damaged) => {
+                    self.shared.inbox.post(report);
                     break damaged;
                 }
             }
         };
-        self.see_gone(damaged)
+        self.wait_until_purged(damaged)
     }
 
-    /// Tells the member of damaged segments until they are gone.
-    fn see_gone(&self, mut damaged: DamagedSegments) -> Result<(), Stopped> {
+    /// Reports damaged segments to the member until they are purged.
+    fn wait_until_purged(&self, mut damaged: DamagedSegments) -> Result<(), Stopped> {
         while !damaged.is_empty() {
             damaged.due_events().into_iter().for_each(|event| self.shared.inbox.post(event));
-            self.rest(LOOK_AGAIN)?;
+            self.rest(CHECK_EVERY)?;
             let Some(mut folder) = look(&self.log) else { continue };
             match damaged.look(&mut folder) {
                 Ok(gone) => gone.into_iter().for_each(|event| self.shared.inbox.post(event)),

@@ -1,6 +1,7 @@
-//! One round of the scrub, as a plain value: which files are read, piece by piece, and what follows from what is found.
-//! Whoever drives it has the folders and keeps the pace; the simulator drives the same value as the scrub's thread. It may
-//! not know what becomes of damage: it looks whether a damaged segment is still there, and says so again if it is.
+//! One round of the scrub: reads each segment and each snapshot once, in small steps.
+//!
+//! A file counts as damaged after two failed reads. The caller supplies the storage and sets the rate, so the simulator
+//! runs the same code as the scrub's thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -13,8 +14,9 @@ use crate::shell::snapshots::file::Checking;
 use crate::shell::snapshots::folder::complete;
 use member::{Corruption, Event};
 
-/// How many looks pass until a segment that is still there is told of again: what lets it go may have failed.
-const TELL_AGAIN: u32 = 30;
+/// A damaged segment is reported again after this many checks, because the member's attempt to purge it may have
+/// failed.
+const REPORT_EVERY_CHECKS: u32 = 30;
 
 /// A round that is under way.
 pub struct ScrubRound<S: Storage> {
@@ -22,7 +24,7 @@ pub struct ScrubRound<S: Storage> {
     index: LogIndex,
     snapshots: S,
     rest: VecDeque<Target>,
-    /// The snapshots come behind the segments, and are listed only then.
+    /// Whether the snapshots are in `rest`. They are listed only after all segments are read.
     listed: bool,
     reading: Option<(Target, Reading<S::File>)>,
     damaged: DamagedSegments,
@@ -30,29 +32,29 @@ pub struct ScrubRound<S: Storage> {
     bytes: u64,
 }
 
-/// What a step of a round came to.
+/// The result of one step.
 pub enum ScrubStep {
-    /// So many bytes were read.
+    /// The number of bytes that the step has read.
     Read(usize),
     /// This snapshot is damaged or cannot be read, and is to be set aside.
     Snapshot {
         /// The file.
         file: String,
-        /// What is wrong with it, and where.
+        /// The error, with its offset.
         problem: io::Error,
     },
-    /// Everything was read: what the member is to hear of it, and the damaged segments that are to be seen gone.
+    /// The round is complete: its report for the member, and the damaged segments that must be purged.
     Over(Event, DamagedSegments),
 }
 
-/// Segments that are damaged and still part of the log: file and words, by generation.
+/// Damaged segments that are still part of the log: the name and a description of the damage, by generation.
 #[derive(Clone, Debug, Default)]
 pub struct DamagedSegments {
     segments: BTreeMap<u64, (String, String)>,
-    looked: u32,
+    checks: u32,
 }
 
-/// What is read; and whether for the second time.
+/// A file to read. The flag is true for the second attempt.
 enum Target {
     Segment(u64, bool),
     Snapshot(String, bool),
@@ -63,14 +65,14 @@ enum Reading<F> {
     Snapshot(F, Box<Checking>),
 }
 
-/// What reading a file came to.
+/// The result of reading one file.
 enum Read {
     Whole,
-    /// It is not the log's any more, or no snapshot any more.
+    /// The file was purged or replaced meanwhile.
     Gone,
-    /// A segment does not hold what was written.
+    /// A segment is damaged or unreadable.
     Damaged(String),
-    /// A snapshot does not, or cannot be read.
+    /// A snapshot is damaged or unreadable.
     Refused(io::Error),
 }
 
@@ -91,13 +93,13 @@ impl<S: Storage> ScrubRound<S> {
         }
     }
 
-    /// Whether it has found a segment damaged, which is told when it is over.
+    /// Whether the round has found a damaged segment so far. [`ScrubStep::Over`] reports it.
     #[must_use]
     pub fn has_found_damage(&self) -> bool {
         !self.damaged.is_empty()
     }
 
-    /// Reads a piece.
+    /// Reads the next piece of the current file, or begins the next file.
     pub fn step(&mut self) -> ScrubStep {
         loop {
             let Some((_, reading)) = &mut self.reading else {
@@ -116,7 +118,7 @@ impl<S: Storage> ScrubRound<S> {
             };
             let read = match reading {
                 Reading::Segment(scrub) => match scrub.step(&mut self.log) {
-                    Ok(Step::Read(bytes)) => return self.went_on(bytes),
+                    Ok(Step::Read(bytes)) => return self.count_read(bytes),
                     Ok(Step::Whole) => Read::Whole,
                     Ok(Step::Damaged { offset, fault }) => {
                         Read::Damaged(format!("{} at offset {offset}: {fault}", scrub.name()))
@@ -124,7 +126,7 @@ impl<S: Storage> ScrubRound<S> {
                     Err(problem) => unreadable(&problem),
                 },
                 Reading::Snapshot(file, checking) => match checking.step(&mut self.snapshots, file) {
-                    Ok(Some(bytes)) => return self.went_on(bytes),
+                    Ok(Some(bytes)) => return self.count_read(bytes),
                     Ok(None) => Read::Whole,
                     Err(problem) => Read::Refused(problem),
                 },
@@ -162,10 +164,10 @@ impl<S: Storage> ScrubRound<S> {
         }
     }
 
-    /// A file was read to its end, or as far as it can be.
+    /// Handles the result of one file. Returns a step if the caller must act.
     fn found(&mut self, target: Target, read: Read) -> Option<ScrubStep> {
         match (target, read) {
-            // Unless it was given back and is written anew by now.
+            // Read it again: the file may have been purged and reused during the read.
             (Target::Segment(generation, false), Read::Damaged(_)) => {
                 self.rest.push_front(Target::Segment(generation, true));
                 return None;
@@ -174,7 +176,7 @@ impl<S: Storage> ScrubRound<S> {
                 self.index.note_damage(generation);
                 self.damaged.segments.insert(generation, (format!("segment {generation}"), what));
             }
-            // What was wrong on the way here passes.
+            // Read it again: the error may be transient.
             (Target::Snapshot(file, false), Read::Refused(_)) => {
                 self.rest.push_front(Target::Snapshot(file, true));
                 return None;
@@ -189,19 +191,19 @@ impl<S: Storage> ScrubRound<S> {
         None
     }
 
-    fn went_on(&mut self, bytes: usize) -> ScrubStep {
+    fn count_read(&mut self, bytes: usize) -> ScrubStep {
         self.bytes += bytes as u64;
         ScrubStep::Read(bytes)
     }
 
     fn finish(&mut self) -> ScrubStep {
-        let told = Event::Scrubbed { files: self.files, bytes: self.bytes };
-        ScrubStep::Over(told, std::mem::take(&mut self.damaged))
+        let report = Event::Scrubbed { files: self.files, bytes: self.bytes };
+        ScrubStep::Over(report, std::mem::take(&mut self.damaged))
     }
 }
 
 impl DamagedSegments {
-    /// Whether none is left.
+    /// Whether all damaged segments are purged.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.segments.is_empty()
@@ -209,17 +211,18 @@ impl DamagedSegments {
 
     /// The events for the member before the next check: now and then, one for each damaged segment.
     pub fn due_events(&mut self) -> Vec<Event> {
-        let due = self.looked.is_multiple_of(TELL_AGAIN);
-        self.looked += 1;
-        let told = self.segments.values().filter(|_| due);
-        told.map(|(file, what)| Event::CorruptionFound(Corruption::Segment { file: file.clone(), what: what.clone() }))
+        let due = self.checks.is_multiple_of(REPORT_EVERY_CHECKS);
+        self.checks += 1;
+        let report = self.segments.values().filter(|_| due);
+        report
+            .map(|(file, what)| Event::CorruptionFound(Corruption::Segment { file: file.clone(), what: what.clone() }))
             .collect()
     }
 
-    /// Looks which are gone.
+    /// Forgets the segments that are purged by now, and returns an event for each.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn look<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
         let present = segments(log)?;
         let gone = self.segments.extract_if(.., |generation, _| !present.contains(generation));

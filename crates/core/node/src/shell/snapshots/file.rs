@@ -1,5 +1,7 @@
-//! A snapshot's file as it is read: its head, then block by block, checked as far as it was read. It may not know what
-//! becomes of the blocks, or which file it is.
+//! The format of a snapshot file, and readers that verify or load it block by block.
+//!
+//! Layout, with sizes in bytes: magic (4), format (1), length of the head (4), head, CRC-32C of all before it (4). The
+//! blocks of the state follow, each with its own checksum.
 
 use std::io::{self, Read};
 
@@ -12,12 +14,12 @@ use member::codec::{Reader, Writer};
 
 const MAGIC: [u8; 4] = *b"CSNP";
 const FORMAT: u8 = 1;
-/// A head holds a log id and a membership; nothing sensible comes near this.
+/// Maximum size of a head. It holds only a log ID and a membership, so valid heads are far smaller.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
 const FIXED_BYTES: usize = 9;
 const CHECKSUM_BYTES: usize = 4;
 
-/// The head of a snapshot's file: where it stands.
+/// Encodes the part of the file before the first block.
 pub(super) fn encode_head(meta: &SnapshotMeta) -> Vec<u8> {
     let mut writer = Writer::default();
     writer.snapshot_meta(meta);
@@ -31,24 +33,24 @@ pub(super) fn encode_head(meta: &SnapshotMeta) -> Vec<u8> {
     bytes
 }
 
-/// A snapshot that is read from its first block on, out of a file or a stream.
+/// A cursor over the blocks of a snapshot, in a file or a stream.
 pub(super) struct Blocks {
-    /// Where the snapshot stands.
+    /// The snapshot's last entry and membership.
     pub(super) meta: SnapshotMeta,
     at: u64,
-    /// Where the last block ends whose header was read.
+    /// The end offset of the last block whose header was read.
     block_end: u64,
     block: Vec<u8>,
 }
 
 impl Blocks {
-    /// Reads the head of a file that has so many bytes.
+    /// Reads the head of a file of `end` bytes.
     pub(super) fn open<S: Storage>(storage: &mut S, file: &S::File, end: u64) -> io::Result<Blocks> {
         Blocks::begin(&mut FileReader { storage, file, at: 0, end })
     }
 
-    /// The next block of the file, of the length that it says it has, and where it begins; `None` at the end. After an
-    /// `UnexpectedEof` it may be tried again, when the file is longer.
+    /// The offset and the unverified bytes of the next block, or `None` at the end. After `UnexpectedEof`, the call may
+    /// be repeated once the file has grown.
     pub(super) fn next<S: Storage>(
         &mut self,
         storage: &mut S,
@@ -57,7 +59,7 @@ impl Blocks {
     ) -> io::Result<Option<(u64, &[u8])>> {
         let at = self.at;
         if end < self.block_end {
-            // Otherwise each piece of a long block would have all before it read again.
+            // Fail early, or each received piece of a long block would cause a read of all earlier pieces.
             return Err(of_kind(at, &io::ErrorKind::UnexpectedEof.into()));
         }
         self.follow(&mut FileReader { storage, file, at, end })
@@ -81,7 +83,8 @@ impl Blocks {
         if checksum != crc32c::crc32c_append(crc32c::crc32c(&fixed), &rest).to_le_bytes() {
             return Err(damaged("checksum mismatch of the header"));
         }
-        // Only now: the heads of all formats are framed alike, and a damaged byte is no other version.
+        // The checksum comes first, so that a damaged byte does not count as another format. All formats frame the head
+        // alike.
         if format != FORMAT {
             return Err(unknown(&format!("unsupported format {format} (supported: {FORMAT})")));
         }
@@ -109,7 +112,7 @@ impl Blocks {
     }
 }
 
-/// The bytes of a file from a place on.
+/// Reads the bytes of a file from offset `at` to `end`.
 struct FileReader<'a, S: Storage> {
     storage: &'a mut S,
     file: &'a S::File,
@@ -127,7 +130,7 @@ impl<S: Storage> Read for FileReader<'_, S> {
     }
 }
 
-/// A file that is read only to know whether it is whole.
+/// Verification of a snapshot file, without building a state.
 pub(in crate::shell) struct Checking {
     blocks: Blocks,
     end: u64,
@@ -135,14 +138,14 @@ pub(in crate::shell) struct Checking {
 }
 
 impl Checking {
-    /// Begins to read the file, from the device.
+    /// Drops the file from the page cache, so that the device is checked, and reads the head.
     pub(in crate::shell) fn begin<S: Storage>(storage: &mut S, file: &S::File) -> io::Result<Checking> {
         storage.drop_cache(file, u64::MAX)?;
         let end = storage.length(file)?;
         Ok(Checking { blocks: Blocks::open(storage, file, end)?, end, check: Check::default() })
     }
 
-    /// Reads a block and says how many bytes that were; `None` once the whole file was read and is whole.
+    /// Verifies one block, and returns its size in bytes. `None` means that the whole file is verified.
     pub(in crate::shell) fn step<S: Storage>(&mut self, storage: &mut S, file: &S::File) -> io::Result<Option<usize>> {
         let Some((begin, block)) = self.blocks.next(storage, file, self.end)? else {
             self.check.finish().map_err(refused)?;
@@ -152,12 +155,12 @@ impl Checking {
         Ok(Some(block.len()))
     }
 
-    /// The tables, as far as they were read.
+    /// The sizes of the tables that are read so far.
     pub(super) fn sizes(&self) -> &[TableSize] {
         self.check.sizes()
     }
 
-    /// Reads so many bytes, or the block more that it takes; false once the whole file was read and is whole.
+    /// Verifies blocks of at least `bytes` in total. Returns false once the whole file is verified.
     pub(super) fn read_on<S: Storage>(&mut self, storage: &mut S, file: &S::File, bytes: usize) -> io::Result<bool> {
         let mut read = 0;
         while read < bytes {
@@ -170,14 +173,14 @@ impl Checking {
     }
 }
 
-/// A file from which a state is made.
+/// Construction of a state from a snapshot file.
 pub(super) struct Loading {
     blocks: Blocks,
     restore: Restore,
 }
 
 impl Loading {
-    /// Begins with a file of which so many bytes are there.
+    /// Reads the head of a file that has `end` bytes so far.
     pub(super) fn begin<S: Storage>(
         storage: &mut S,
         file: &S::File,
@@ -187,44 +190,42 @@ impl Loading {
         Ok(Loading { blocks: Blocks::open(storage, file, end)?, restore: Restore::new(specs) })
     }
 
-    /// Takes a block and says how many bytes that were; `None` at the end of the file. After an `UnexpectedEof` it may be
-    /// tried again, when more of the file is there.
+    /// Loads one block, and returns its size in bytes, or `None` at the end. After `UnexpectedEof`, the call may be
+    /// repeated once the file has grown.
     pub(super) fn step<S: Storage>(&mut self, storage: &mut S, file: &S::File, end: u64) -> io::Result<Option<usize>> {
         let Some((begin, block)) = self.blocks.next(storage, file, end)? else { return Ok(None) };
         self.restore.push(block).map_err(|problem| at(begin, &problem))?;
         Ok(Some(block.len()))
     }
 
-    /// What the whole file holds.
+    /// Checks that the snapshot is complete, and returns its content.
     pub(super) fn finish(self) -> io::Result<(SnapshotMeta, State)> {
         Ok((self.blocks.meta, self.restore.finish().map_err(refused)?))
     }
 }
 
-/// A problem of the storage with its place.
+/// Adds the offset to an I/O error, and keeps its kind.
 fn of_kind(offset: u64, problem: &io::Error) -> io::Error {
     io::Error::new(problem.kind(), format!("{problem}, at byte {offset}"))
 }
 
-/// What is wrong with a block, and its place.
+/// The error for a corrupt block at `offset`.
 pub(super) fn at(offset: u64, problem: &Corrupt) -> io::Error {
     io::Error::new(kind_of(problem), format!("{problem}, at byte {offset}"))
 }
 
-/// What is wrong with the whole.
+/// The error for a snapshot that fails its final check.
 pub(super) fn refused(problem: Corrupt) -> io::Error {
     io::Error::new(kind_of(&problem), problem)
 }
 
-/// Whether a file is not what was written, whoever reads it and however often. What the storage did not give, or what another
-/// version wrote, may be whole.
+/// Whether the error proves that the file is corrupt. After an I/O error or an unsupported format, it may be intact.
 pub(super) fn is_damage(problem: &io::Error) -> bool {
     matches!(problem.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }
 
-/// Whether a file holds just what was written, and that was no state: its rows were changed in memory, before or while they were
-/// written.
-pub(super) fn is_decay(problem: &io::Error) -> bool {
+/// Whether the checksums are valid, but the rows do not match the state's hash. Then the rows were corrupted in memory.
+pub(super) fn is_memory_corruption(problem: &io::Error) -> bool {
     let corrupt = problem.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(corrupt, Some(Corrupt::Hash { .. }))
 }

@@ -1,27 +1,27 @@
-//! Retry and resumption of a snapshot transfer over connections that break, as plain values. The shell and the simulator
-//! both use them. It may not know connections, files or time.
+//! Retry and resumption of a snapshot transfer over connections that break, as plain values. The shell and the
+//! simulator both use them.
 
-/// So many attempts in a row that got nothing across end a way; it begins anew when the leader asks for it.
+/// A transfer fails after this many consecutive attempts without progress. The leader may then start a new one.
 const ATTEMPTS_WITHOUT_PROGRESS: u32 = 5;
 
-/// The sender's side: how far the attempts got so far.
+/// The sender's progress over all attempts of one transfer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TransferAttempts {
     reached: u64,
-    vain: u32,
+    without_progress: u32,
 }
 
 impl TransferAttempts {
-    /// An attempt broke when so many bytes were across. True if another one is to be made.
+    /// Records an attempt that failed at byte offset `at`. Returns whether to retry.
     #[must_use]
     pub fn broke(&mut self, at: u64) -> bool {
-        self.vain = if at > self.reached { 0 } else { self.vain + 1 };
+        self.without_progress = if at > self.reached { 0 } else { self.without_progress + 1 };
         self.reached = self.reached.max(at);
-        self.vain < ATTEMPTS_WITHOUT_PROGRESS
+        self.without_progress < ATTEMPTS_WITHOUT_PROGRESS
     }
 }
 
-/// The receiver's side: the beginning of a file, kept while its connection is broken.
+/// The receiver's partial file, which is kept while the connection is broken.
 #[derive(Clone, Debug)]
 pub struct PartialSnapshot<F> {
     length: u64,
@@ -31,23 +31,23 @@ pub struct PartialSnapshot<F> {
 }
 
 impl<F> PartialSnapshot<F> {
-    /// Nothing was received yet of a file of this length and with this mark.
+    /// An empty file for a snapshot of `length` bytes. `mark` identifies the snapshot.
     pub fn new(length: u64, mark: u64, file: F) -> PartialSnapshot<F> {
         PartialSnapshot { length, mark, file, at: 0 }
     }
 
-    /// This beginning, if it is one of the file that is announced now.
+    /// Returns this partial file if it belongs to the announced snapshot.
     #[must_use]
     pub fn of(self, length: u64, mark: u64) -> Option<PartialSnapshot<F>> {
         Some(self).filter(|partial| (partial.length, partial.mark) == (length, mark))
     }
 
-    /// Where it goes on.
+    /// The number of received bytes, which is the offset at which the transfer resumes.
     pub fn at(&self) -> u64 {
         self.at
     }
 
-    /// How long the whole is.
+    /// The size of the complete file in bytes.
     pub fn length(&self) -> u64 {
         self.length
     }
@@ -67,12 +67,12 @@ impl<F> PartialSnapshot<F> {
         &mut self.file
     }
 
-    /// The file alone.
+    /// Takes the file out.
     pub fn into_file(self) -> F {
         self.file
     }
 
-    /// So many bytes more are in the file.
+    /// Records that `bytes` more are written.
     pub fn received(&mut self, bytes: u64) {
         self.at += bytes.min(self.left());
     }
@@ -88,8 +88,8 @@ mod tests {
         for at in 1..20 {
             assert!(attempts.broke(at * 100));
         }
-        let vain = (0..).take_while(|_| attempts.broke(1900)).count();
-        assert_eq!(vain, 4, "the fifth in vain is the last");
+        let without_progress = (0..).take_while(|_| attempts.broke(1900)).count();
+        assert_eq!(without_progress, 4, "the fifth in vain is the last");
     }
 
     #[test]

@@ -1,37 +1,39 @@
-//! The size of the pages in which the system gives this process memory. It may not know what the memory is for.
+//! Control of transparent huge pages for this process.
 //!
-//! Large ones (2 MB) are quicker for whoever needs much at once, such as a state that is read in. But each is cleared in one go,
-//! and who asked for a few bytes waits for that: on a virtual machine 1 to 5 ms. So a member that answers clients takes small ones.
+//! Large pages (2 MiB) speed up bulk allocation, such as loading a state. But the kernel zeroes a whole page at once,
+//! which stalls a small allocation for 1 to 5 ms on a virtual machine. So a member serves clients with small pages.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Large pages raise the peak of a start by tens of MiB. A state below this size is read in quickly without them.
+/// Minimum state size for large pages. They raise the peak memory of a start by tens of MiB, and a smaller state loads
+/// quickly without them.
 const LARGE_STATE_BYTES: u64 = 32 << 20;
 
-/// How many hold [`LargePages`].
+/// The number of live [`LargePages`] guards.
 static HOLDERS: Mutex<usize> = Mutex::new(0);
 
 static FORBIDDEN: AtomicBool = AtomicBool::new(false);
 
-/// From now on this process gets small pages, except while it reads a large state. A large page is resident as a whole, however little
-/// of it is used.
+/// From now on this process gets small pages, except while it reads a large state. A large page is resident as a whole,
+/// however little of it is used.
 pub fn use_small_pages() {
     count(|holders| holders);
 }
 
-/// The same without that exception.
+/// Disables large pages for this process, also while it loads a large state.
 pub fn forbid_large_pages() {
     FORBIDDEN.store(true, Ordering::Relaxed);
     use_small_pages();
 }
 
-/// While somebody holds one of these, new memory may come in large pages; when the last is gone it does not.
+/// A guard. Large pages are allowed while at least one exists.
 pub(in crate::shell) struct LargePages(());
 
 impl LargePages {
-    /// Allows them if a state of this size is worth it. Otherwise the process gets small pages, unless they have another holder.
+    /// Returns a guard if a state of `bytes` is large enough. Otherwise it disables large pages, unless another guard
+    /// exists.
     pub(in crate::shell) fn for_state(bytes: u64) -> Option<LargePages> {
         if bytes < LARGE_STATE_BYTES {
             use_small_pages();
@@ -41,7 +43,7 @@ impl LargePages {
         Some(LargePages(()))
     }
 
-    /// The same for the largest file in a folder of snapshots.
+    /// [`LargePages::for_state`] for the largest file in a folder of snapshots.
     pub(in crate::shell) fn for_snapshots(folder: &Path) -> Option<LargePages> {
         let files = std::fs::read_dir(folder).into_iter().flatten();
         LargePages::for_state(files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).max().unwrap_or(0))
@@ -57,7 +59,7 @@ impl Drop for LargePages {
 fn count(change: impl FnOnce(usize) -> usize) {
     let mut holders = HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
     *holders = change(*holders);
-    // Where the system does not know of this, its pages are as it likes.
+    // A system without this setting keeps its default.
     let _ = os::disable_large_pages(*holders == 0 || FORBIDDEN.load(Ordering::Relaxed));
 }
 
@@ -76,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_allowed_as_long_as_somebody_holds_them() {
+    fn large_pages_are_allowed_while_a_guard_exists() {
         let one = LargePages::for_state(LARGE_STATE_BYTES);
         let two = LargePages::for_state(LARGE_STATE_BYTES);
         drop(one);

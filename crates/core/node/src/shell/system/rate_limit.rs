@@ -1,16 +1,16 @@
-//! Rate limit for background work, in bytes a second. Unused time earns no burst. It reads no clock and waits for nobody.
+//! Rate limit for background work, in bytes per second. Idle time earns no burst. The caller supplies the time, and
+//! does the waiting.
 
 use std::time::Duration;
 
-/// How far ahead of its time the work may get before it has to wait: short enough to be even, long enough to wait for.
+/// The work may run this far ahead of the rate. That keeps the rate even, and avoids very short sleeps.
 const AHEAD_MAX: Duration = Duration::from_millis(20);
 
-/// The pace of some work.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shell) struct RateLimiter {
-    /// 0: as fast as it can.
+    /// 0 means no limit.
     bytes_per_second: u64,
-    /// When the work so far would be over at this pace, on the clock of whoever asks.
+    /// The time at which the work so far would end at this rate, on the caller's clock.
     over_at: Duration,
 }
 
@@ -19,7 +19,7 @@ impl RateLimiter {
         RateLimiter { bytes_per_second, over_at: Duration::ZERO }
     }
 
-    /// So many bytes were worked on by `now`: how long to wait before going on.
+    /// Accounts for `bytes` of work done by `now`. Returns how long the caller must wait.
     pub(in crate::shell) fn worked(&mut self, bytes: usize, now: Duration) -> Duration {
         if self.bytes_per_second == 0 {
             return Duration::ZERO;

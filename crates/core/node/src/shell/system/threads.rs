@@ -7,9 +7,9 @@ pub(in crate::shell) fn spawn(name: &str, body: impl FnOnce() + Send + 'static) 
     std::thread::Builder::new().name(name.into()).spawn(body)
 }
 
-/// Lets everything else on this machine go first, as far as the processor is concerned: for a thread whose work has time.
+/// Lowers the CPU priority of the calling thread, for background work.
 pub fn lower_priority() {
     const NICENESS: i32 = 10;
-    // Where the system does not allow it the work is done all the same.
+    // If the system refuses, the thread keeps its priority.
     let _ = os::set_thread_niceness(NICENESS);
 }

@@ -1,4 +1,4 @@
-//! Measurement of the data folder and of the resident memory, for the member's budget and status. It decides nothing.
+//! Measurement of the data folder and of the resident memory, for the member's budget and status.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::shell::data_folder::{DIVERGED_FILE, LOG_FOLDER, SNAPSHOT_FOLDER, form
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Measures until the member is gone. Nobody waits for that thread, because the disk may hang.
+/// Starts a thread that measures until the member is dropped. The stop does not join it, because the disk may hang.
 pub(in crate::shell) fn start(data: &Path, shared: &Arc<Shared>) -> io::Result<()> {
     let data = data.to_owned();
     let shared = Arc::downgrade(shared);
@@ -36,7 +36,7 @@ fn run(data: &Path, shared: &Weak<Shared>) {
     }
 }
 
-/// The resident memory of this process, if the system tells it.
+/// The resident memory of this process in bytes, if the system reports it.
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -67,7 +67,7 @@ fn measure(data: &Path) -> io::Result<DiskUsage> {
 
 fn free_bytes(folder: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(folder)?;
-    // Some file systems tell no size.
+    // Some file systems report no size.
     if disk.f_blocks == 0 {
         return Err(io::ErrorKind::Unsupported.into());
     }

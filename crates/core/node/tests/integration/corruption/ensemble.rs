@@ -21,7 +21,7 @@ const SEGMENT_BYTES: u64 = 16 * 1024;
 const STEP_MILLISECONDS: u64 = 10;
 const MILLISECOND: u64 = 1_000_000;
 
-/// Puts a request under itself.
+/// A protocol that stores each request under its first eight bytes.
 struct Notes;
 
 impl Protocol for Notes {
@@ -57,17 +57,17 @@ impl Folders {
         Folders { log: self.log.fork(), snapshots: self.snapshots.fork() }
     }
 
-    /// For the next life of a process.
+    /// The folders as a restart finds them after the process was killed.
     fn reopen(&self) -> Folders {
         Folders { log: self.log.kill(), snapshots: self.snapshots.kill() }
     }
 }
 
-/// What a start found.
+/// The result of recovery.
 pub(crate) struct Found(Recovery<MemoryStorage>);
 
 impl Found {
-    /// All that decides how the member goes on, in a line.
+    /// A summary of the recovered state. Members with equal summaries behave alike.
     pub(crate) fn outline(&self) -> String {
         let Recovery { consensus, state, .. } = &self.0;
         let mut outline = format!("{:?} from {:?} to {:?}", consensus.ballot, consensus.base.last, consensus.last());
@@ -92,7 +92,7 @@ fn protocols() -> Vec<Arc<dyn Protocol>> {
     vec![Arc::new(Notes)]
 }
 
-/// Does what a start does with the folders.
+/// Runs recovery on the folders.
 pub(crate) fn start(folders: &Folders, id: u64, members: u64) -> Result<Found, String> {
     let Folders { log, snapshots } = folders.clone();
     let recovered = recover_from(log, snapshots, &options(id, members), &format!("m{id}"), &protocols(), 7);
@@ -107,17 +107,17 @@ struct Process {
     missed: bool,
 }
 
-/// The whole.
+/// The members, their folders, and the network between them.
 pub(crate) struct Ensemble {
     members: u64,
     pub(crate) folders: BTreeMap<u64, Folders>,
     processes: BTreeMap<u64, Process>,
     wire: VecDeque<(u64, u64, PeerMessage)>,
-    /// Whoever is in here is not connected to anybody.
-    apart: BTreeSet<u64>,
+    /// The members that are partitioned from all others.
+    partitioned: BTreeSet<u64>,
     milliseconds: u64,
     next_request: u64,
-    asked: BTreeMap<u64, u64>,
+    submitted: BTreeMap<u64, u64>,
     /// Requests that were answered.
     acknowledged: BTreeSet<u64>,
 }
@@ -131,10 +131,10 @@ impl Ensemble {
             folders,
             processes: BTreeMap::new(),
             wire: VecDeque::new(),
-            apart: BTreeSet::new(),
+            partitioned: BTreeSet::new(),
             milliseconds: 0,
             next_request: 1,
-            asked: BTreeMap::new(),
+            submitted: BTreeMap::new(),
             acknowledged: BTreeSet::new(),
         };
         for id in ensemble.ids() {
@@ -144,13 +144,13 @@ impl Ensemble {
         ensemble
     }
 
-    /// An ensemble with data of which one member, named, knows only the first part.
+    /// An ensemble with data, and the ID of a follower that has only the first five writes.
     pub(crate) fn with_a_follower_left_behind(members: u64) -> (Ensemble, u64) {
         let mut ensemble = Ensemble::new(members);
         ensemble.put(5);
         let leader = ensemble.leader().unwrap();
         let lagging = ensemble.ids().into_iter().rev().find(|&id| id != leader).unwrap();
-        ensemble.part(lagging);
+        ensemble.partition(lagging);
         ensemble.fill();
         (ensemble, lagging)
     }
@@ -159,7 +159,7 @@ impl Ensemble {
         (1..=self.members).collect()
     }
 
-    /// Enough for two snapshots, several segments, and a log behind them.
+    /// Writes enough for two snapshots, several segments, and further entries.
     pub(crate) fn fill(&mut self) {
         self.put(120);
     }
@@ -174,8 +174,8 @@ impl Ensemble {
                     break;
                 }
                 let leader = self.leader();
-                if let Some(leader) = leader.filter(|_| !self.asked.contains_key(&request)) {
-                    self.asked.insert(request, leader);
+                if let Some(leader) = leader.filter(|_| !self.submitted.contains_key(&request)) {
+                    self.submitted.insert(request, leader);
                     let mut bytes = request.to_be_bytes().to_vec();
                     bytes.resize(300, 0x5a);
                     self.post(
@@ -200,8 +200,8 @@ impl Ensemble {
         self.processes.iter().find(|(_, process)| leads(process)).map(|(&id, _)| id)
     }
 
-    fn part(&mut self, id: u64) {
-        self.apart.insert(id);
+    fn partition(&mut self, id: u64) {
+        self.partitioned.insert(id);
         for other in self.ids().into_iter().filter(|&other| other != id) {
             self.post(other, Event::ConnectionLost(NodeId(id)));
             self.post(id, Event::ConnectionLost(NodeId(other)));
@@ -212,28 +212,28 @@ impl Ensemble {
     pub(crate) fn stop(&mut self) {
         self.processes.clear();
         self.wire.clear();
-        self.apart.clear();
+        self.partitioned.clear();
         for folders in self.folders.values_mut() {
             *folders = folders.reopen();
         }
     }
 
-    /// Another ensemble with the same folders; nothing of it runs.
+    /// A stopped ensemble with copies of the folders.
     pub(crate) fn fork(&self) -> Ensemble {
         Ensemble {
             members: self.members,
             folders: self.folders.iter().map(|(&id, folders)| (id, folders.fork())).collect(),
             processes: BTreeMap::new(),
             wire: VecDeque::new(),
-            apart: BTreeSet::new(),
+            partitioned: BTreeSet::new(),
             milliseconds: self.milliseconds,
             next_request: self.next_request,
-            asked: BTreeMap::new(),
+            submitted: BTreeMap::new(),
             acknowledged: self.acknowledged.clone(),
         }
     }
 
-    /// Starts a member, if it is not running and its folder lets it.
+    /// Starts a member, unless it is running or recovery refuses its folders.
     pub(crate) fn start(&mut self, id: u64) {
         if self.processes.contains_key(&id) {
             return;
@@ -259,7 +259,7 @@ impl Ensemble {
         }
     }
 
-    /// Whether this member started without something it had acknowledged.
+    /// Whether this member lacked acknowledged entries at its start.
     pub(crate) fn was_missing(&self, id: u64) -> bool {
         self.processes[&id].missed
     }
@@ -275,7 +275,7 @@ impl Ensemble {
         }
     }
 
-    /// Lets so much time go by.
+    /// Advances the simulated time.
     pub(crate) fn run(&mut self, milliseconds: u64) {
         let until = self.milliseconds + milliseconds;
         while self.milliseconds < until {
@@ -290,7 +290,7 @@ impl Ensemble {
         }
     }
 
-    /// Everybody drains, everything arrives. Whether anything did.
+    /// Carries out the effects of all members, and delivers their messages. Returns whether there were any messages.
     fn turn(&mut self) -> bool {
         for id in self.ids() {
             let now = self.now();
@@ -309,7 +309,7 @@ impl Ensemble {
 
     fn carry_out(&mut self, id: u64, effects: MemberEffects) {
         assert_eq!(effects.fatal, None, "member {id} stops by itself");
-        let reachable = |to: u64| !self.apart.contains(&id) && !self.apart.contains(&to);
+        let reachable = |to: u64| !self.partitioned.contains(&id) && !self.partitioned.contains(&to);
         let messages = effects.send.into_iter().filter(|(to, _)| reachable(to.0));
         self.wire.extend(messages.map(|(to, message)| (id, to.0, message)));
         let now = self.now();
@@ -323,9 +323,9 @@ impl Ensemble {
             let entries = process.writer.index().read(&mut self.folders[&id].log.clone(), &fetch);
             process.member.step(now, Event::Fetched { fetch, entries });
         }
-        if let Some(order) = effects.save_snapshot {
-            process.snapshots.save(&order).unwrap();
-            process.member.step(now, Event::SnapshotWritten { meta: order.meta });
+        if let Some(request) = effects.save_snapshot {
+            process.snapshots.save(&request).unwrap();
+            process.member.step(now, Event::SnapshotWritten { meta: request.meta });
         }
         if let Some(published) = effects.publish {
             process.published = published.state;
@@ -349,7 +349,7 @@ impl Ensemble {
             (file.meta.last, sender.snapshots.read(&file, 0, length).unwrap())
         });
         let Some((at, bytes)) = carried else { return };
-        let receiver = self.processes.get_mut(&to).filter(|_| !self.apart.contains(&to));
+        let receiver = self.processes.get_mut(&to).filter(|_| !self.partitioned.contains(&to));
         let kept = receiver.is_some_and(|receiver| {
             let mut file = receiver.snapshots.begin_receiving().unwrap();
             receiver.snapshots.receive(&mut file, &bytes).unwrap();
@@ -362,33 +362,33 @@ impl Ensemble {
         self.post(from, Event::SnapshotSent { to: NodeId(to), at, delivered: kept });
     }
 
-    /// Whoever would answer a read, answers with everything that was acknowledged.
-    pub(crate) fn check_answers(&self, told: &str) {
+    /// Asserts that each leader that could serve a read has all acknowledged writes.
+    pub(crate) fn check_answers(&self, case: &str) {
         for (id, process) in &self.processes {
             let core = process.member.raft().status();
             if process.member.status().role == MemberRole::Leader && core.commit == process.member.raft().last().index {
-                self.check_state(*id, process, told);
+                self.check_state(*id, process, case);
             }
         }
     }
 
-    fn check_state(&self, id: u64, process: &Process, told: &str) {
+    fn check_state(&self, id: u64, process: &Process, case: &str) {
         for request in &self.acknowledged {
             let row = process.published.get(TABLE, &request.to_be_bytes());
-            assert!(row.is_some(), "{told}: member {id} has lost request {request}");
+            assert!(row.is_some(), "{case}: member {id} has lost request {request}");
         }
     }
 
-    /// There is a leader, everybody who runs has everything, and it goes on.
-    pub(crate) fn check_converged(&mut self, told: &str) {
+    /// Asserts that the ensemble accepts writes, and that all running members have all acknowledged writes.
+    pub(crate) fn check_converged(&mut self, case: &str) {
         self.put(3);
         self.run(1_000);
-        assert!(self.leader().is_some(), "{told}: no leader");
+        assert!(self.leader().is_some(), "{case}: no leader");
         let hashes: BTreeSet<u128> = self.processes.values().map(|process| process.published.hash()).collect();
-        assert!(hashes.len() == 1, "{told}: the members differ");
+        assert!(hashes.len() == 1, "{case}: the members differ");
         for (&id, process) in &self.processes {
-            self.check_state(id, process, told);
-            assert!(process.member.raft().status().missing.is_none(), "{told}: member {id} still misses something");
+            self.check_state(id, process, case);
+            assert!(process.member.raft().status().missing.is_none(), "{case}: member {id} still misses something");
         }
     }
 }

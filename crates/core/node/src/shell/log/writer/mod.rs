@@ -1,10 +1,26 @@
-//! The log's writer: turns writes of the consensus core into records, one sync for all that wait. It may not know
-//! what the entries mean. While one sync runs the next batch forms, so batches grow with load by themselves.
+//! The log writer: encodes Raft's writes as records, makes them durable, and purges old segments.
 //!
-//! On a full disk it goes on in the log's reserve and tells the member how much of that is left. Once it is used up, the
-//! writes that found no room wait here, in their order and unacknowledged, until there is room again: nothing is told
-//! to be durable that is not. The last of the room is kept for the word that a snapshot covers the beginning of the
-//! log, for that is what makes room again; it may be written ahead of writes that wait.
+//! The head of `shell::log` defines *ballot*, *base* and *end note*.
+//!
+//! # Problem
+//!
+//! Raft may acknowledge a write only after a sync, and one sync for each write would be slow. The disk can also fill
+//! up. A purge frees space, but first needs space itself, for the record with the new base.
+//!
+//! # Rule
+//!
+//! All waiting writes share one sync (group commit). The next batch gathers during that sync, so batches grow with the
+//! load. The writer reports the ticket of the newest durable write, which covers all earlier writes.
+//!
+//! On a full disk, the writer uses the log's reserve segments, and reports the remaining bytes to the member. When the
+//! reserve is used up, writes wait in order, unacknowledged. The last bytes are kept for a record with a new base. Only
+//! that record may overtake waiting writes.
+//!
+//! # Example
+//!
+//! Entries 1 to 100 are durable, the reserve is used up, and entry 101 waits. The member saves a snapshot, and queues a
+//! write with the base 90. The writer appends that base ahead of entry 101, and purges the segments before entry 90.
+//! Then it writes entry 101 into the freed space, and reports its ticket.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,24 +42,24 @@ use member::{encode_missing, encode_records};
 #[cfg(test)]
 mod tests;
 
-/// How often the log looks whether there is room again, while there is too little.
+/// The interval at which the writer checks a full disk for free space.
 pub(in crate::shell) const RETRY_FULL_DISK_EVERY: Duration = Duration::from_millis(250);
-/// A commit that no record follows gets into the note behind the log after this time.
+/// Minimum time since the last end note, before a new commit is written without a record.
 const NOTE_COMMIT_AFTER: Duration = Duration::from_millis(100);
-/// The part of a segment that is kept for the word of a snapshot when there is no other.
+/// On a full disk, 1/`KEPT_FREE` of a segment is kept for a record with a new base.
 const KEPT_FREE: u64 = 16;
-/// The member hears of the reserve again when this part of it more or less is left.
-const TELL_OF_RESERVE: u64 = 16;
-/// Bytes of entries from which on a write goes on in another record. A reader holds a whole record in memory.
+/// The remaining reserve is reported to the member in this many steps.
+const RESERVE_REPORT_STEPS: u64 = 16;
+/// A write is split into records of about this size, because a reader holds a whole record in memory.
 const RECORD_BYTES: usize = 256 << 10;
-/// What the log adds to a record, at most.
+/// Maximum bytes of framing that the log adds to a record.
 const RECORD_OVERHEAD: u64 = 64;
 
-/// How long the disk takes, from the writer to the member's next turn, in nanoseconds. Only for people to read.
+/// Durations of the log's syncs in nanoseconds. The writer records them, and the next turn passes them to the member.
 #[derive(Debug, Default)]
 pub(in crate::shell) struct SyncTimes {
     newest: AtomicU64,
-    /// Since it was last taken; 0 if nothing was written.
+    /// The maximum since the last `take`, or 0 if there was no sync.
     worst: AtomicU64,
 }
 
@@ -53,7 +69,7 @@ impl SyncTimes {
         self.worst.fetch_max(took.max(1), Ordering::Relaxed);
     }
 
-    /// The newest time and the worst one since this was last asked, if there was one.
+    /// The newest and the longest duration since the last call. `None` if there was no sync.
     pub(in crate::shell) fn take(&self) -> Option<(u64, u64)> {
         if self.worst.load(Ordering::Relaxed) == 0 {
             return None;
@@ -63,38 +79,38 @@ impl SyncTimes {
     }
 }
 
-/// The log, and what its writer knows of it.
+/// The open log, with its layout and the writes that wait for it.
 pub struct LogWriter<S: Storage> {
     log: Log<S>,
     layout: Layout,
     /// Bytes of a segment: records and batches stay well below it.
     segment_bytes: u64,
     times: Arc<SyncTimes>,
-    /// Of records, since this member started.
+    /// Bytes of records since this member started.
     bytes_written: u64,
-    /// What was taken and is not durable, in order. Bounded by what the core hands out without hearing that it is written:
-    /// a leader's uncommitted entries, a follower's window.
+    /// Records that are not durable yet, in order. A leader's limit on uncommitted entries, or a follower's window,
+    /// bounds them.
     queue: VecDeque<Piece>,
-    /// A log with its base here was written; what it does not need is to be given back.
-    given_up: Option<Index>,
-    /// What the member last heard of a full disk.
-    told: Option<DiskShortage>,
-    /// When the writer last looked for room on a full disk.
-    looked: Instant,
-    /// When it last wrote a note.
-    noted: Instant,
+    /// A durable base whose older segments are not purged yet.
+    pending_purge: Option<Index>,
+    /// The disk shortage that was last reported to the member.
+    reported: Option<DiskShortage>,
+    /// The time of the last check of a full disk.
+    space_checked_at: Instant,
+    /// The time of the last end note.
+    noted_at: Instant,
 }
 
 /// A record that waits for the disk.
 struct Piece {
     write: Write<Batch>,
     record: Vec<Bytes>,
-    /// The last of its write.
+    /// Whether this is the last record of its write. Only that record completes the ticket.
     last: bool,
 }
 
 impl<S: Storage> LogWriter<S> {
-    /// Writes on a log in which records lie as `layout` says.
+    /// `layout` must describe the records that `log` holds.
     pub(in crate::shell) fn new(log: Log<S>, layout: Layout, segment_bytes: u64) -> LogWriter<S> {
         LogWriter {
             log,
@@ -103,24 +119,24 @@ impl<S: Storage> LogWriter<S> {
             times: Arc::default(),
             bytes_written: 0,
             queue: VecDeque::new(),
-            given_up: None,
-            told: None,
-            looked: Instant::now(),
-            noted: Instant::now(),
+            pending_purge: None,
+            reported: None,
+            space_checked_at: Instant::now(),
+            noted_at: Instant::now(),
         }
     }
 
-    /// Gives the log back. Writes that wait are dropped.
+    /// Returns the log, and drops the queued writes.
     pub(in crate::shell) fn into_log(self) -> Log<S> {
         self.log
     }
 
-    /// Reads entries, as the reader's thread does once the member runs.
+    /// Reads entries during recovery, before the reader's thread exists.
     pub(in crate::shell) fn read(&mut self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
         self.layout.index.read(self.log.storage(), fetch)
     }
 
-    /// The generation of the segment that is being written, and where in it the next record goes.
+    /// The generation of the active segment, and the offset of the next record in it.
     pub fn place(&self) -> (u64, u64) {
         let status = self.log.status();
         (status.generation, status.position)
@@ -131,13 +147,12 @@ impl<S: Storage> LogWriter<S> {
         self.layout.index.clone()
     }
 
-    /// How long the disk takes.
     pub(in crate::shell) fn times(&self) -> Arc<SyncTimes> {
         self.times.clone()
     }
 
-    /// The random number that this data folder has from its beginning, by which peers tell it from any other that comes
-    /// under the same id. Made of the log's salt, which is in every segment and survives every repair.
+    /// The random ID of this data folder, by which peers detect a replaced disk. It derives from the log's salt, which
+    /// is in every segment and survives every repair.
     pub(in crate::shell) fn folder_number(&self, options: &Options) -> u64 {
         let salt = self.log.salt().to_le_bytes();
         let named = crc32c::crc32c_append(crc32c::crc32c(options.ensemble.as_bytes()), &options.id.0.to_le_bytes());
@@ -146,33 +161,34 @@ impl<S: Storage> LogWriter<S> {
 
     /// Whether there is [work](LogWriter::work) without a new write.
     pub(in crate::shell) fn is_due(&self) -> bool {
-        self.is_shortage_due() || (self.noted.elapsed() >= NOTE_COMMIT_AFTER && self.lacks_commit())
+        self.is_shortage_due() || (self.noted_at.elapsed() >= NOTE_COMMIT_AFTER && self.lacks_commit())
     }
 
     /// Whether a full disk is to be reported, or tried again.
     fn is_shortage_due(&self) -> bool {
-        self.log.shortage().is_some() && (self.told.is_none() || self.looked.elapsed() >= RETRY_FULL_DISK_EVERY)
+        self.log.shortage().is_some()
+            && (self.reported.is_none() || self.space_checked_at.elapsed() >= RETRY_FULL_DISK_EVERY)
     }
 
     fn lacks_commit(&self) -> bool {
         self.layout.index.lock().committed > self.layout.promise.committed
     }
 
-    /// Puts the newest commit into the note behind the log, without a sync.
+    /// Writes the newest commit into the end note, without a sync.
     ///
     /// # Errors
-    /// The log's own; after one of them nothing more is written.
+    /// The log fails. It accepts no more writes afterwards.
     pub fn note_commit(&mut self) -> Result<(), AppendError> {
         if self.lacks_commit() {
             let note = self.note_after(0);
             self.log.replace_note(&note.encode())?;
             self.layout.promise.committed = note.committed;
-            self.noted = Instant::now();
+            self.noted_at = Instant::now();
         }
         Ok(())
     }
 
-    /// The note behind the log, once it has the first `count` records that wait.
+    /// The end note that is valid after the first `count` queued records.
     fn note_after(&self, count: usize) -> DurableMark {
         let mut note = self.layout.promise;
         self.queue.range(..count).for_each(|piece| note.add(&piece.write));
@@ -181,11 +197,11 @@ impl<S: Storage> LogWriter<S> {
         note
     }
 
-    /// Writes what was taken, on a thread of the event loop, and tells the member how far that came. The caller then owes a turn.
+    /// Flushes the queue, purges, and posts the results to the inbox. The calling core thread must then run a turn.
     pub(in crate::shell) fn work(&mut self, shared: &Shared) -> Result<(), AppendError> {
         if self.is_shortage_due() {
             self.replenish()?;
-            self.looked = Instant::now();
+            self.space_checked_at = Instant::now();
         }
         let began = Instant::now();
         if let Some(ticket) = self.flush()? {
@@ -195,33 +211,33 @@ impl<S: Storage> LogWriter<S> {
         } else {
             self.note_commit()?;
         }
-        if self.given_up.is_some() {
+        if self.pending_purge.is_some() {
             shared.inbox.hand_over();
             self.purge_unneeded()?;
         }
         let shortage = self.shortage();
-        if is_news(self.told.as_ref(), shortage.as_ref()) {
+        if needs_report(self.reported.as_ref(), shortage.as_ref()) {
             shared.inbox.post_from_loop(Event::DiskShort(shortage.clone()));
-            self.told = shortage;
+            self.reported = shortage;
         }
         Ok(())
     }
 
-    /// Lets the next start tell the end of the log from a torn one.
+    /// Marks a clean shutdown, so that the next start can distinguish damage at the end from a torn write.
     pub(in crate::shell) fn close(mut self) {
         if let Err(failure) = self.note_commit().and_then(|()| self.log.stop()) {
             warn!("the log was not closed cleanly: {failure}");
         }
     }
 
-    /// Takes writes in, behind those that wait. [`flush`](LogWriter::flush) makes them durable.
+    /// Encodes and queues writes. [`flush`](LogWriter::flush) makes them durable.
     pub fn take(&mut self, writes: impl IntoIterator<Item = Write<Batch>>) {
         let bytes_max = (self.half_a_segment() / 4).min(RECORD_BYTES);
         let newest = self.queue.back().and_then(|piece| piece.write.ballot);
         let mut ballot = newest.unwrap_or(self.layout.promise.ballot);
         for mut write in writes {
             ballot = write.ballot.unwrap_or(ballot);
-            // In every record, so that no damage to one of them makes this member forget what it promised.
+            // Every record holds the ballot, so that damage to one record loses no vote.
             write.ballot = Some(ballot);
             let pieces = encode_records(write, bytes_max);
             let count = pieces.len();
@@ -230,24 +246,24 @@ impl<S: Storage> LogWriter<S> {
         }
     }
 
-    /// Makes durable what was taken, as far as there is room: with one sync, unless it is more than fits half a segment.
-    /// Gives the ticket of the newest write that became durable; what found no room waits, with all behind it.
+    /// Makes the queued writes durable, with one sync for each half segment. Returns the ticket of the newest write
+    /// that became durable. On a full disk, the remaining writes stay queued.
     ///
     /// # Errors
-    /// The log's own; after one of them nothing more is written.
+    /// The log fails. It accepts no more writes afterwards.
     pub fn flush(&mut self) -> Result<Option<Ticket>, AppendError> {
         let mut written = None;
         while !self.queue.is_empty() {
-            let count = self.together();
+            let count = self.batch_length();
             match self.append(count) {
                 Ok(()) => {}
-                Err(AppendError::Full { .. }) if self.make_way()? => continue,
+                Err(AppendError::Full { .. }) if self.purge_ahead()? => continue,
                 Err(AppendError::Full { .. }) => break,
                 Err(failed) => return Err(failed),
             }
             for piece in self.queue.drain(..count) {
                 if let Some(base) = piece.write.base {
-                    self.given_up = Some(base.last.index);
+                    self.pending_purge = Some(base.last.index);
                 }
                 written = Some(piece.write.ticket).filter(|_| piece.last).or(written);
             }
@@ -267,7 +283,7 @@ impl<S: Storage> LogWriter<S> {
         }
     }
 
-    /// What is to be known of a full disk, while it is.
+    /// The state of the reserve while the disk is full, and otherwise `None`.
     #[must_use]
     pub fn shortage(&self) -> Option<DiskShortage> {
         let short = self.log.shortage()?;
@@ -279,10 +295,10 @@ impl<S: Storage> LogWriter<S> {
         })
     }
 
-    /// Takes from a disk that was full what the log's reserve lacks, as far as there is room by now.
+    /// Refills the log's reserve, as far as the disk has space again.
     ///
     /// # Errors
-    /// The log's own; after one of them nothing more is written.
+    /// The log fails. It accepts no more writes afterwards.
     pub fn replenish(&mut self) -> Result<(), AppendError> {
         self.log.replenish()
     }
@@ -291,14 +307,14 @@ impl<S: Storage> LogWriter<S> {
         usize::try_from(self.segment_bytes / 2).unwrap_or(usize::MAX)
     }
 
-    /// Bytes that only the word of a snapshot may use.
+    /// Bytes that only a record with a new base may use.
     fn kept_free(&self) -> u64 {
         self.segment_bytes / KEPT_FREE
     }
 
-    /// How many records go to the disk together.
-    fn together(&self) -> usize {
-        // The active segment may be from before a change of the size.
+    /// The number of queued records for the next sync: up to half a segment, and at least one.
+    fn batch_length(&self) -> usize {
+        // The active segment may predate a change of `limits.segment_bytes`.
         let half = self.segment_bytes.min(self.log.status().segment_size) / 2;
         let mut bytes = 0;
         let fits = |piece: &&Piece| {
@@ -308,7 +324,8 @@ impl<S: Storage> LogWriter<S> {
         self.queue.iter().take_while(fits).count().max(1)
     }
 
-    /// One write and one sync. The numbers of a batch that fits a segment follow each other.
+    /// Appends the first `count` queued records with one write and one sync. Their sequence numbers are consecutive,
+    /// because they fit one segment.
     fn append(&mut self, count: usize) -> Result<(), AppendError> {
         let bytes: u64 = self.queue.range(..count).map(|piece| piece.bytes() as u64 + RECORD_OVERHEAD).sum();
         if let Some(short) = self.log.shortage()
@@ -321,7 +338,7 @@ impl<S: Storage> LogWriter<S> {
             self.log.seal()?;
         }
         let note = self.note_after(count);
-        // Each batch repeats what is missing, so that no damage to one record makes this member forget it.
+        // Each batch repeats the mark of missing entries, so that damage to one record does not lose it.
         let missing = self.layout.missing().map(encode_missing);
         let mut parts: Vec<Vec<&[u8]>> =
             self.queue.range(..count).map(|piece| piece.record.iter().map(|part| &part[..]).collect()).collect();
@@ -330,7 +347,7 @@ impl<S: Storage> LogWriter<S> {
         let began = Instant::now();
         self.log.append_noted(&appends, &note.encode())?;
         self.layout.promise.committed = note.committed;
-        self.noted = began;
+        self.noted_at = began;
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.bytes_written += bytes;
         for (place, piece) in self.log.places_of(&appends).zip(&self.queue) {
@@ -339,30 +356,31 @@ impl<S: Storage> LogWriter<S> {
         Ok(())
     }
 
-    /// There is no room for what waits. If one of the writes that wait says that a snapshot covers the beginning of the
-    /// log, that much is said at once, ahead of the others, so that segments are given back. True if some were.
-    fn make_way(&mut self) -> Result<bool, AppendError> {
-        let Some(base) = self.base_that_waits() else { return Ok(false) };
+    /// Frees space on a full disk: writes a queued base ahead of the other writes, and purges. Returns whether a
+    /// segment was freed.
+    fn purge_ahead(&mut self) -> Result<bool, AppendError> {
+        let Some(base) = self.queued_base() else { return Ok(false) };
         let covered = base.last.index;
-        if self.given_up.is_some_and(|said| said >= covered) {
-            // That was said, and there was no room for giving them back.
+        if self.pending_purge.is_some_and(|pending| pending >= covered) {
+            // This base is durable already, and its purge has found no space.
             return Ok(false);
         }
-        let said = Sequence(self.log.status().last.0 + 1);
-        let helps = self.layout.keep_from(covered, said).is_some_and(|before| self.log.purgeable(before) > 0);
+        let base_record = Sequence(self.log.status().last.0 + 1);
+        let helps = self.layout.keep_from(covered, base_record).is_some_and(|before| self.log.purgeable(before) > 0);
         if !helps {
             return Ok(false);
         }
         let promise = self.layout.promise;
         let ballot = Some(promise.ballot);
         let previous = promise.last;
-        let said =
+        let base_record =
             Write { ticket: Ticket::NONE, ballot, cut: None, base: Some(base), previous, append: Entries::none() };
-        let (said, record) = encode_records(said, usize::MAX).pop().expect("a write is one record or several");
+        let (base_record, record) =
+            encode_records(base_record, usize::MAX).pop().expect("a write is one record or several");
         let parts: Vec<&[u8]> = record.iter().map(|part| &part[..]).collect();
         let appends = [Append { group: GROUP, parts: &parts }];
         match self.log.append(&appends) {
-            Ok(_) => self.log.places_of(&appends).for_each(|place| self.layout.add(place, &said)),
+            Ok(_) => self.log.places_of(&appends).for_each(|place| self.layout.add(place, &base_record)),
             Err(AppendError::Full { .. }) => return Ok(false),
             Err(failed) => return Err(failed),
         }
@@ -371,15 +389,14 @@ impl<S: Storage> LogWriter<S> {
         match self.purge(covered) {
             Ok(()) => Ok(self.log.status().segments < before),
             Err(AppendError::Full { .. }) => {
-                self.given_up = Some(covered);
+                self.pending_purge = Some(covered);
                 Ok(false)
             }
             Err(failed) => Err(failed),
         }
     }
 
-    /// The log says that it begins at this entry. Writes that wait and name an earlier one are to be silent about it: behind
-    /// that word they would take the beginning of the log back.
+    /// Removes bases older than `covered` from the queued writes. They would move the log's beginning backwards.
     fn leave_out_bases_before(&mut self, covered: Index) {
         for piece in &mut self.queue {
             if piece.write.base.take_if(|base| base.last.index < covered).is_some() {
@@ -388,9 +405,9 @@ impl<S: Storage> LogWriter<S> {
         }
     }
 
-    /// The newest base among the writes that wait whose entry is on the disk already, as it is in the log of the core: no
-    /// write that waits cuts the log so far down.
-    fn base_that_waits(&self) -> Option<SnapshotMeta> {
+    /// The newest queued base that may overtake: its entry is durable, and no queued write up to it truncates that
+    /// entry.
+    fn queued_base(&self) -> Option<SnapshotMeta> {
         let on_disk = self.layout.promise.last.index;
         let mut cut = Index(u64::MAX);
         let mut found = None;
@@ -402,25 +419,25 @@ impl<S: Storage> LogWriter<S> {
         found.cloned()
     }
 
-    /// Gives back the segments that are not needed any more, as what was written says.
+    /// Purges the segments before the newest durable base. On a full disk, the next call tries again.
     ///
     /// # Errors
-    /// The log's own; after one of them nothing more is written.
+    /// The log fails. It accepts no more writes afterwards.
     pub fn purge_unneeded(&mut self) -> Result<(), AppendError> {
-        let Some(base) = self.given_up.take() else { return Ok(()) };
+        let Some(base) = self.pending_purge.take() else { return Ok(()) };
         match self.purge(base) {
             Err(AppendError::Full { .. }) => {
-                self.given_up = Some(base);
+                self.pending_purge = Some(base);
                 Ok(())
             }
             result => result,
         }
     }
 
-    /// Gives back the segments that a log with its base at this entry does not need.
+    /// Purges the segments that a log with this base does not need. The mark of missing entries is preserved.
     fn purge(&mut self, base: Index) -> Result<(), AppendError> {
-        let Some((said, _)) = self.layout.base else { return Ok(()) };
-        let Some(keep_from) = self.layout.keep_from(base, said) else { return Ok(()) };
+        let Some((base_record, _)) = self.layout.base else { return Ok(()) };
+        let Some(keep_from) = self.layout.keep_from(base, base_record) else { return Ok(()) };
         if self.log.purgeable(keep_from) == 0 {
             return Ok(());
         }
@@ -441,13 +458,13 @@ impl Piece {
     }
 }
 
-/// Whether the member is to hear of it: not of every byte that goes from the reserve.
-fn is_news(told: Option<&DiskShortage>, now: Option<&DiskShortage>) -> bool {
-    match (told, now) {
-        (Some(told), Some(now)) => {
-            let step = (now.reserve_bytes / TELL_OF_RESERVE).max(1);
-            told.waits != now.waits || told.bytes_left / step != now.bytes_left / step
+/// Whether the shortage has changed enough for a new report to the member.
+fn needs_report(reported: Option<&DiskShortage>, now: Option<&DiskShortage>) -> bool {
+    match (reported, now) {
+        (Some(reported), Some(now)) => {
+            let step = (now.reserve_bytes / RESERVE_REPORT_STEPS).max(1);
+            reported.waits != now.waits || reported.bytes_left / step != now.bytes_left / step
         }
-        (told, now) => told.is_some() != now.is_some(),
+        (reported, now) => reported.is_some() != now.is_some(),
     }
 }

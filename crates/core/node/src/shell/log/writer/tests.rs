@@ -18,7 +18,7 @@ fn open(storage: MemoryStorage) -> (LogWriter<MemoryStorage>, Recovered<Batch>) 
     open_with(storage, 0)
 }
 
-/// With so many segments kept for a full disk.
+/// Opens a log with `reserve` segments for a full disk.
 fn open_with(storage: MemoryStorage, reserve: usize) -> (LogWriter<MemoryStorage>, Recovered<Batch>) {
     let options = log::LogOptions { segment_size: SEGMENT, reserve, ..log::LogOptions::default() };
     let (mut log, ..) = Log::open(storage, options).expect("the log opens");
@@ -48,14 +48,14 @@ fn base(previous: (u64, u64), term: u64, at: u64) -> Write<Batch> {
     Write { base: Some(meta), ..write(previous, None, Vec::new()) }
 }
 
-/// Writes what there must be room for.
+/// Flushes writes, and asserts that all of them fit.
 fn write_all(writer: &mut LogWriter<MemoryStorage>, writes: Vec<Write<Batch>>) {
     writer.take(writes);
     writer.flush().expect("writes");
     assert!(writer.queue.is_empty(), "there is room for all of it");
 }
 
-/// A log and what it folds to as a whole, for comparison.
+/// A log writer, and the expected result of replaying all its writes.
 struct Pair {
     writer: LogWriter<MemoryStorage>,
     whole: Recovered<Batch>,
@@ -71,7 +71,7 @@ impl Pair {
         write_all(&mut self.writer, vec![write]);
     }
 
-    /// Purges, starts anew, and compares with the whole.
+    /// Purges, reopens the log, and compares its replay with the expected result.
     fn purge_and_reopen(self, at: u64) -> Pair {
         let Pair { mut writer, whole } = self;
         let segments = writer.log.status().segments;
@@ -84,7 +84,7 @@ impl Pair {
 }
 
 #[test]
-fn a_log_that_gave_back_its_beginning_is_read_as_the_rest_of_the_whole() {
+fn a_purged_log_replays_like_the_full_log() {
     let mut pair = Pair::new();
     let voted = raft::Ballot { term: Term(1), vote: Some(NodeId(3)) };
     pair.write(Write { ballot: Some(voted), ..write((0, 0), None, vec![entry(1, 0, 10)]) });
@@ -99,13 +99,13 @@ fn a_log_that_gave_back_its_beginning_is_read_as_the_rest_of_the_whole() {
 }
 
 #[test]
-fn a_log_may_give_back_its_beginning_again_and_again() {
+fn a_log_can_be_purged_repeatedly() {
     let mut pair = Pair::new();
     for round in 0..5_u64 {
         for index in round * 40..(round + 1) * 40 {
             pair.write(write((u64::from(index > 0), index), None, vec![entry(1, 1, 9000)]));
         }
-        // As a member does: behind a snapshot the log begins at the snapshot before that.
+        // As in a member, the new base lags behind the newest entry.
         if let Some(at) = (round * 40).checked_sub(15) {
             pair.write(base((1, (round + 1) * 40), 1, at));
             pair = pair.purge_and_reopen(at);
@@ -119,7 +119,7 @@ fn the_record_that_says_where_the_log_begins_is_not_given_back() {
     for index in 0..30 {
         pair.write(write((u64::from(index > 0), index), None, vec![entry(1, 1, 9000)]));
     }
-    // A snapshot of all that there is; what follows it comes into the next segments.
+    // A snapshot covers all entries. The following entries go into later segments.
     pair.write(base((1, 30), 1, 30));
     for index in 30..60 {
         pair.write(write((1, index), None, vec![entry(1, 1, 9000)]));
@@ -219,7 +219,7 @@ fn a_backup_that_lags_gets_its_entries_from_the_disk() {
 struct Full {
     storage: MemoryStorage,
     writer: LogWriter<MemoryStorage>,
-    /// What all writes fold to, and those that are durable.
+    /// The replay of all writes. `durable` is the replay of the acknowledged ones.
     whole: Recovered<Batch>,
     durable: Recovered<Batch>,
     ticket: u64,
@@ -243,7 +243,7 @@ impl Full {
         self.writer.shortage().is_some_and(|shortage| shortage.waits)
     }
 
-    /// Takes a write, and acknowledges what became durable.
+    /// Queues and flushes a write, and updates `durable` if it is acknowledged.
     fn put(&mut self, write: Write<Batch>) {
         self.ticket += 1;
         let write = Write { ticket: Ticket(self.ticket), ..write };
@@ -256,7 +256,7 @@ impl Full {
         self.writer.purge_unneeded().expect("a full disk is no failure");
     }
 
-    /// What a start would find now.
+    /// The log that a start after a crash would find now.
     fn found(&self) -> Recovered<Batch> {
         open_with(self.storage.fork().crash(7), 1).1
     }
@@ -284,7 +284,7 @@ fn what_finds_no_room_waits_in_order_and_is_written_when_there_is_some() {
 fn a_snapshot_makes_room_though_what_is_before_it_waits_for_some() {
     let mut full = Full::new();
     let end = full.ticket;
-    // As a member does that has written a snapshot of all that is durable.
+    // The member has saved a snapshot of all durable entries.
     full.put(base((1, end), 1, end - 1));
     assert!(!full.waits(), "{:?}", full.writer.shortage());
     assert_eq!(full.found(), full.whole);
@@ -293,19 +293,19 @@ fn a_snapshot_makes_room_though_what_is_before_it_waits_for_some() {
 }
 
 #[test]
-fn the_word_of_a_snapshot_that_made_way_is_not_taken_back_by_that_of_an_older_one() {
+fn an_older_queued_base_does_not_undo_a_base_that_overtook_it() {
     let mut full = Full::new();
     let end = full.ticket;
-    // It frees nothing, and waits with the rest.
+    // This base frees no segment, so it waits with the other writes.
     full.put(base((1, end), 1, 2));
     assert!(full.waits());
     full.put(base((1, end), 1, end - 2));
     assert!(!full.waits(), "{:?}", full.writer.shortage());
     assert_eq!(full.found(), full.whole);
     let (_, records, _) = Log::open(full.storage.fork().crash(7), log::LogOptions::default()).expect("the log opens");
-    let said = records.into_iter().filter_map(|record| decode_record(record.bytes)?.base);
-    let said: Vec<u64> = said.map(|base| base.last.index.0).collect();
-    assert!(!said.is_empty() && said.iter().all(|&at| at == end - 2), "{said:?}");
+    let bases = records.into_iter().filter_map(|record| decode_record(record.bytes)?.base);
+    let bases: Vec<u64> = bases.map(|base| base.last.index.0).collect();
+    assert!(!bases.is_empty() && bases.iter().all(|&at| at == end - 2), "{bases:?}");
 }
 
 #[test]

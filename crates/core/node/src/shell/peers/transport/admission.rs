@@ -1,4 +1,4 @@
-//! Admission of a member that dials: the checks of its greeting, and the refusal. It may not know what is said afterwards.
+//! Admission of an inbound peer connection: checks the greeting of the connecting member (the *dialler*).
 
 use std::io;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use crate::shell::peers::identity::PeerIdentityError;
 use crate::shell::peers::peer_set::Peer;
 
 impl Transport {
-    /// Whether the dialler is a peer of this member, or becomes one.
+    /// Runs all checks, and returns the dialler's peer. A newly joined dialler is added to the peer set.
     pub(super) async fn admit(self: &Arc<Self>, handshake: Handshake) -> Result<(Arc<Peer>, Purpose), HandshakeError> {
         let handshake = self.check_receiver(handshake).and_then(|handshake| self.check_ensemble(handshake))?;
         let peer = match self.peer(handshake.from) {
             Some(peer) => peer,
             None => self.receive_newer(&handshake)?,
         };
-        self.meet(&handshake).await.map_err(|why| HandshakeError::unmet(handshake.from, why))?;
+        self.verify(&handshake).await.map_err(|why| HandshakeError::of_identity(handshake.from, why))?;
         if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
             // The configuration gives this ID to another member.
             peer.locate(&handshake);
@@ -33,7 +33,7 @@ impl Transport {
         Ok((peer, handshake.purpose))
     }
 
-    /// Whether the greeting is meant for this member.
+    /// Checks that the greeting is addressed to this member.
     fn check_receiver(&self, handshake: Handshake) -> Result<Handshake, HandshakeError> {
         let is_same_name = handshake.ensemble == self.ensemble;
         if is_same_name && handshake.gives_number_to(self.own.id, self.is_unplaced()) {
@@ -41,15 +41,17 @@ impl Transport {
             return Err(HandshakeError::Numbered { own: self.own.id, number: handshake.to });
         }
         if handshake.to != self.own.id || !is_same_name {
-            // A removed member that was away for long knows only members that are replaced too.
-            let said = &self.peer_set.load().said;
-            let is_former = is_same_name && handshake.knows_ensemble() && handshake.ensemble_id == said.ensemble_id;
-            if is_former && said.classify(handshake.from, handshake.ensemble_id) == PeerKind::Removed {
+            // After a long absence, a removed member may know only members that are replaced too. It must still learn
+            // of its removal.
+            let membership = &self.peer_set.load().membership;
+            let is_former =
+                is_same_name && handshake.knows_ensemble() && handshake.ensemble_id == membership.ensemble_id;
+            if is_former && membership.classify(handshake.from, handshake.ensemble_id) == PeerKind::Removed {
                 return Err(HandshakeError::Removed(Box::new(handshake)));
             }
             let own = self.own.id;
             let ensemble = self.ensemble.clone();
-            return Err(HandshakeError::Stranger { handshake: Box::new(handshake), own, ensemble });
+            return Err(HandshakeError::WrongMember { handshake: Box::new(handshake), own, ensemble });
         }
         if handshake.from == self.own.id {
             return Err(HandshakeError::Itself(handshake.from));
@@ -57,11 +59,11 @@ impl Transport {
         Ok(handshake)
     }
 
-    /// Whether the dialler has the same history as this member, and understands it.
+    /// Checks that the dialler has the same ensemble and initial revision, and a compatible release.
     fn check_ensemble(&self, handshake: Handshake) -> Result<Handshake, HandshakeError> {
-        let said = &self.peer_set.load().said;
-        let own = said.ensemble_id;
-        // A mark that this member lacks may be that of a restored backup.
+        let membership = &self.peer_set.load().membership;
+        let own = membership.ensemble_id;
+        // Before the ensemble is founded, the ID may mark the initial revision. That can come from a restored backup.
         let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
         self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
         if initial_revision::differ(own, handshake.ensemble_id) {
@@ -70,9 +72,9 @@ impl Transport {
         if own != 0 && !initial_revision::is_mark(own) && handshake.knows_ensemble() && handshake.ensemble_id != own {
             return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
         }
-        if let Err(why) = said.level.check(&handshake.release) {
-            // One that was removed is to stop, whatever it runs.
-            return Err(match said.classify(handshake.from, handshake.ensemble_id) {
+        if let Err(why) = membership.level.check(&handshake.release) {
+            // A removed member must learn of its removal, even if its release is incompatible.
+            return Err(match membership.classify(handshake.from, handshake.ensemble_id) {
                 PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
                 _ => HandshakeError::Release { from: handshake.from, why },
             });
@@ -80,38 +82,39 @@ impl Transport {
         Ok(handshake)
     }
 
-    /// Checks the dialler's data folder. A first meeting is written to the disk, which may hang: at most one thread waits for it.
-    async fn meet(&self, handshake: &Handshake) -> Result<(), PeerIdentityError> {
+    /// Checks the ID of the dialler's data folder. A new ID is saved to disk. If the disk hangs, at most one thread
+    /// waits.
+    async fn verify(&self, handshake: &Handshake) -> Result<(), PeerIdentityError> {
         let Handshake { from, folder, .. } = *handshake;
-        let met = async {
+        let checked = async {
             let mut identities = Arc::clone(&self.identities).lock_owned().await;
-            if identities.has_met(from) {
-                return identities.meet(from, folder);
+            if identities.is_known(from) {
+                return identities.verify(from, folder);
             }
-            spawn_blocking(move || identities.meet(from, folder)).await.map_err(io::Error::other)?
+            spawn_blocking(move || identities.verify(from, folder)).await.map_err(io::Error::other)?
         };
-        timeout(HANDSHAKE_TIMEOUT, met).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+        timeout(HANDSHAKE_TIMEOUT, checked).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
     /// Whether this member joins, and knows the IDs of the members by its configuration alone.
     fn is_unplaced(&self) -> bool {
-        self.joins && self.peer_set.load().said.ensemble_id == 0
+        self.joins && self.peer_set.load().membership.ensemble_id == 0
     }
 
-    /// Somebody greets who is no peer: if it was added behind everything that this member has heard, it becomes one.
+    /// Adds a dialler to the peer set, if it joined after the newest membership that this member has.
     fn receive_newer(self: &Arc<Self>, handshake: &Handshake) -> Result<Arc<Peer>, HandshakeError> {
-        let _alone = self.replacing.lock().expect("no holder of the circle panics");
+        let _guard = self.replacing.lock().expect("no holder of the peer set panics");
         let peer_set = self.peer_set.load_full();
         if let Some(peer) = peer_set.peers.get(&handshake.from) {
             return Ok(peer.clone());
         }
-        let told = || Box::new(handshake.clone());
-        match peer_set.said.classify(handshake.from, handshake.ensemble_id) {
+        let boxed = || Box::new(handshake.clone());
+        match peer_set.membership.classify(handshake.from, handshake.ensemble_id) {
             PeerKind::Newer | PeerKind::Known => {}
-            PeerKind::Removed => return Err(HandshakeError::Removed(told())),
-            PeerKind::Unknown => return Err(HandshakeError::NotAMember(told())),
+            PeerKind::Removed => return Err(HandshakeError::Removed(boxed())),
+            PeerKind::Unknown => return Err(HandshakeError::NotAMember(boxed())),
         }
-        let larger = peer_set.receive(handshake).ok_or_else(|| HandshakeError::TooManyUnknownPeers(told()))?;
+        let larger = peer_set.receive(handshake).ok_or_else(|| HandshakeError::TooManyUnknownPeers(boxed()))?;
         info!("accepted new member {} at {}", handshake.name, handshake.address);
         self.replace(&Handle::current(), larger);
         Ok(self.peer(handshake.from).expect("it was just put there"))
@@ -134,11 +137,12 @@ impl Transport {
     }
 }
 
-/// Whether a refusal is usual while members join. They know each other by their IDs or by older numbers until they have the log.
+/// Whether a refusal is usual while members join. They know each other by their IDs or by older numbers until they have
+/// the log.
 fn is_part_of_a_join(problem: &HandshakeError) -> bool {
     match problem {
         HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => true,
-        HandshakeError::Stranger { handshake, own, ensemble } => {
+        HandshakeError::WrongMember { handshake, own, ensemble } => {
             handshake.ensemble == *ensemble && id_of(handshake.to) == id_of(*own)
         }
         _ => false,

@@ -1,12 +1,25 @@
-//! Peer transport: two outbound connections to each peer (one per lane), and two inbound ones from it. It may not know what the
-//! messages mean.
+//! The peer transport: keeps the connections to all peers, and sends the member's messages.
 //!
-//! A peer is *connected* while all four stand. When one breaks, all four are closed and made anew: what was under
-//! way is lost as a whole, and the member hears of it as one event. Who the peers are, the member says, again whenever
-//! that changes.
+//! # Problem
 //!
-//! Invariant: **a message reaches the member only once the way back is open.** Both ends count their fourth connection at different
-//! times, and an answer without a way would be lost on a connection that stands.
+//! On one TCP connection, a heartbeat can wait behind megabytes of entries. With several connections, one can lose
+//! messages while the others work. The member must learn of each loss, or a forwarded request could overtake a lost
+//! one.
+//!
+//! # Rule
+//!
+//! There are two *lanes*, control and bulk, each with one connection in each direction. A peer is *connected* while all
+//! four are established. They form one *generation*: if one breaks, all four are closed, and the member gets one
+//! `ConnectionLost`. Outgoing messages are dropped until a turn has taken the next `Connected`.
+//!
+//! Invariant: **a message reaches the member only once its response can be sent.** The two ends see their fourth
+//! connection at different times, and an earlier response would be dropped without a `ConnectionLost`.
+//!
+//! # Example
+//!
+//! The bulk connection from A to B breaks. A closes the other three, so both members get `ConnectionLost`, and both
+//! dial again. A sees its fourth connection first, and sends a heartbeat. B holds that heartbeat back until it has
+//! posted its own `Connected`, so its response finds an open outbox.
 
 mod admission;
 mod reading;
@@ -42,41 +55,41 @@ use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
 use member::wire::encode_frame;
 use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
 
-/// A greeting must come within this time.
+/// Timeout for each step of the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first pause between two attempts; it doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// A lane that has nothing to say says so this often, and is given up after [`SILENCE_MAX`] without a word:
-/// a peer whose machine vanished closes nothing.
+/// The interval of pings on each connection. The receiver closes it after [`SILENCE_MAX`] without a byte, because a
+/// machine that loses power closes no sockets.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Connections to a member that was removed stay so long, so that it hears of it.
+/// Connections to a removed member stay open for this time, so that it learns of its removal.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// All peers of this member.
+/// The connections to all peers of this member.
 pub(in crate::shell) struct Transport {
     own: MemberAddress,
     ensemble: String,
-    /// Whether this member was to be added to an ensemble that exists.
+    /// Whether this member is configured to join an existing ensemble.
     joins: bool,
-    /// The number of this member's own data folder.
+    /// The ID of this member's data folder.
     folder: u64,
-    /// What this member understands.
+    /// The formats and tables that this member supports.
     release: Release,
     identities: Arc<tokio::sync::Mutex<PeerIdentities<Folder>>>,
     /// Limits the warnings about refused peers, which dial again and again.
     refusals: LogThrottle,
     encryption: Option<Encryption>,
-    /// Where the configuration says that members are, by id: tried when they are not where the ensemble knows them.
+    /// The configured peer addresses, by member ID. They are a fallback for the addresses in the membership.
     hints: BTreeMap<u64, String>,
     peer_set: ArcSwap<PeerSet>,
-    /// Whoever replaces the circle holds this.
+    /// Serializes the changes of `peer_set`.
     replacing: Mutex<()>,
-    /// The tasks of all connections: those that keep them up, and those that hear peers.
+    /// The tasks of all outbound and inbound connections.
     tasks: Mutex<JoinSet<()>>,
-    /// Bounds the connections that are not known to be a peer's yet.
+    /// Bounds the inbound connections that have not finished their handshake.
     pub(in crate::shell) handshakes: Arc<Slots>,
     inbounds: Inbounds,
     store: Store,
@@ -86,7 +99,7 @@ pub(in crate::shell) struct Transport {
 /// A connection whose handshake is accepted.
 type Identified = (MaybeTls, Arc<Peer>, Purpose, Release);
 
-/// The era of a connection, and the news of its end.
+/// The generation of a connection. `changes` signals when that generation is closed.
 struct Generation {
     number: u64,
     changes: watch::Receiver<u64>,
@@ -123,37 +136,37 @@ impl Transport {
         })
     }
 
-    /// Starts listening; ends with the runtime's tasks being aborted.
+    /// Accepts connections until `tasks` is shut down.
     pub(in crate::shell) fn start(self: &Arc<Self>, listener: TcpListener, tasks: &mut JoinSet<()>) {
         self.shared.questions.transport.get_or_init(|| Arc::<Self>::downgrade(self));
         tasks.spawn(self.clone().listen(listener));
     }
 
-    /// These are the members from now on: whoever was removed is dialled no more, and refused when it dials.
-    pub(in crate::shell) fn follow(self: &Arc<Self>, runtime: &Handle, said: &Peers) {
-        let _alone = self.replacing.lock().expect("no holder of the circle panics");
-        self.replace(runtime, self.peer_set.load().follow(self.own.id, said));
-        // One that connected before the level rose may be too old for it.
+    /// Adopts a new membership. New peers are dialled. Removed peers are disconnected, and refused from now on.
+    pub(in crate::shell) fn follow(self: &Arc<Self>, runtime: &Handle, membership: &Peers) {
+        let _guard = self.replacing.lock().expect("no holder of the peer set panics");
+        self.replace(runtime, self.peer_set.load().follow(self.own.id, membership));
+        // A peer that connected before the ensemble's feature level rose may be too old now.
         for peer in self.peer_set.load().peers.values() {
             let mut connections = peer.lock();
-            if connections.release.as_ref().is_some_and(|release| said.level.check(release).is_err()) {
+            if connections.release.as_ref().is_some_and(|release| membership.level.check(release).is_err()) {
                 self.close_all(peer, &mut connections);
             }
         }
     }
 
-    /// From now on these are the peers. To be called under the lock.
+    /// Installs a new set of peers. The caller holds `replacing`.
     fn replace(self: &Arc<Self>, runtime: &Handle, peer_set: PeerSet) {
         let before = self.peer_set.swap(Arc::new(peer_set));
         let present = self.peer_set.load();
         for peer in before.without(&present) {
             let transport = self.clone();
             let peer = peer.clone();
-            let farewell = async move {
+            let disconnect_later = async move {
                 sleep(CLOSE_TIMEOUT).await;
                 transport.disconnect(&peer);
             };
-            self.tasks().spawn_on(farewell, runtime);
+            self.tasks().spawn_on(disconnect_later, runtime);
         }
         for peer in present.without(&before) {
             let dial = |lane| self.tasks().spawn_on(self.clone().dial(peer.clone(), lane), runtime);
@@ -161,8 +174,7 @@ impl Transport {
         }
     }
 
-    /// Ends all connections: the member stops. When this is through, nobody of them holds its data folder any more. To be called
-    /// when nobody listens any more.
+    /// Ends all connections, so that no task of theirs holds the data folder. The listener must have stopped before.
     pub(in crate::shell) async fn close_down(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks());
         tasks.shutdown().await;
@@ -185,8 +197,7 @@ impl Transport {
         self.peer_set.load().peers.get(&id).cloned()
     }
 
-    /// Sends messages, in order for each peer and lane. Without a connection they are dropped: whoever sends knows what
-    /// that means.
+    /// Sends messages, in order for each peer and lane. Messages to a disconnected peer are dropped.
     pub(in crate::shell) fn send(&self, messages: &[(NodeId, PeerMessage)]) {
         if messages.is_empty() {
             return;
@@ -209,13 +220,15 @@ impl Transport {
         peer_set.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
     }
 
-    /// A connection of its own to a peer, on which a snapshot may be sent.
+    /// Opens a separate connection for one snapshot transfer.
     pub(super) async fn dial_for_snapshot(&self, to: NodeId) -> Result<MaybeTls, HandshakeError> {
         let peer = self.peer(to).ok_or_else(|| io::Error::other("unknown member"))?;
-        let mut problem = HandshakeError::Late;
+        let mut problem = HandshakeError::TimedOut;
         for route in self.routes(&peer) {
             match self.greet(&peer, &route, Purpose::Snapshot).await {
-                Err(unreached @ (HandshakeError::Broken(_) | HandshakeError::Handshake(_) | HandshakeError::Late)) => {
+                Err(
+                    unreached @ (HandshakeError::Broken(_) | HandshakeError::Handshake(_) | HandshakeError::TimedOut),
+                ) => {
                     problem = unreached;
                 }
                 greeted => return greeted.map(|(stream, _)| stream),
@@ -224,7 +237,7 @@ impl Transport {
         Err(problem)
     }
 
-    /// How to try a peer: where the ensemble knows it, where it says it is, and where the configuration says it is.
+    /// The routes to a peer: its address in the membership, then in its last handshake, then in the configuration.
     fn routes(&self, peer: &Peer) -> Vec<Route> {
         let mut addresses = vec![peer.address().peer.clone()];
         for other in peer.announced().into_iter().chain(self.hints.get(&id_of(peer.id)).cloned()) {
@@ -235,7 +248,7 @@ impl Transport {
         channel::routes(addresses.into_iter(), self.encryption.as_ref())
     }
 
-    /// A peer's name, for people.
+    /// A peer's name, for log lines.
     pub(in crate::shell) fn name(&self, id: NodeId) -> String {
         self.peer(id).map_or_else(|| format!("member {}", id.0), |peer| peer.address().name.clone())
     }
@@ -247,7 +260,7 @@ impl Transport {
                     let transport = self.clone();
                     let slot = self.handshakes.take(address.ip()).await;
                     self.tasks().spawn(async move {
-                        if let Err(problem) = transport.hear(stream, slot).await {
+                        if let Err(problem) = transport.serve_inbound(stream, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
                         }
                     });
@@ -260,16 +273,16 @@ impl Transport {
         }
     }
 
-    /// The handshake of a connection that came in. `None`: it is no peer's, and was told so.
+    /// Reads and checks the greeting of an inbound connection. `None` means that it was an HTTP request, and got a 404.
     async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
         let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
         let handshake = match timeout(HANDSHAKE_TIMEOUT, Handshake::receive(&mut stream))
             .await
-            .map_err(|_| HandshakeError::Late)?
+            .map_err(|_| HandshakeError::TimedOut)?
         {
             Err(HandshakeError::Http) => {
-                let told = timeout(HANDSHAKE_TIMEOUT, reject_http(&mut stream, &self.own.client)).await;
-                told.map_err(|_| HandshakeError::Late)??;
+                let rejected = timeout(HANDSHAKE_TIMEOUT, reject_http(&mut stream, &self.own.client)).await;
+                rejected.map_err(|_| HandshakeError::TimedOut)??;
                 return Ok(None);
             }
             Err(problem @ HandshakeError::Version(_)) => {
@@ -290,9 +303,9 @@ impl Transport {
         }
     }
 
-    /// One connection on which a peer speaks.
-    async fn hear(self: Arc<Self>, socket: TcpStream, slot: Slot) -> Result<(), HandshakeError> {
-        let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::Late)??;
+    /// Serves one inbound connection, from its handshake to its end.
+    async fn serve_inbound(self: Arc<Self>, socket: TcpStream, slot: Slot) -> Result<(), HandshakeError> {
+        let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::TimedOut)??;
         drop(slot);
         let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
         Handshake::welcome(&mut stream, &release, &self.release).await?;
@@ -300,8 +313,8 @@ impl Transport {
             Purpose::Lane(lane) => lane,
             Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
         };
-        let mut generation = self.stands(&peer, lane, Direction::Inbound, release, || {});
-        peer.there.notify_waiters();
+        let mut generation = self.establish(&peer, lane, Direction::Inbound, release, || {});
+        peer.is_up.notify_waiters();
         let ended = tokio::select! {
             ended = self.read_frames(&peer, lane, generation.number, stream) => ended,
             _ = generation.changes.changed() => return Ok(()),
@@ -310,7 +323,7 @@ impl Transport {
         ended.map_err(HandshakeError::Broken)
     }
 
-    /// Keeps up the connection on which this member speaks to a peer on one lane.
+    /// Maintains the outbound connection of one lane, and reconnects with backoff.
     async fn dial(self: Arc<Self>, peer: Arc<Peer>, lane: Lane) {
         let mut pause = PAUSE_MIN;
         let mut last_problem = String::new();
@@ -324,10 +337,10 @@ impl Transport {
                     attempt = 0;
                     pause = PAUSE_MIN;
                     last_problem.clear();
-                    self.say(&peer, lane, stream, release).await;
+                    self.serve_outbound(&peer, lane, stream, release).await;
                 }
                 Err(problem) => {
-                    self.tell_of_failure(peer.id, &problem);
+                    self.report_dial_failure(peer.id, &problem);
                     let problem =
                         format!("cannot connect to member {} at {}: {problem}", peer.address().name, route.address);
                     if problem != last_problem && lane == Lane::Control {
@@ -336,14 +349,14 @@ impl Transport {
                     }
                 }
             }
-            // Whoever is there is dialled at once, but not again and again.
-            let _ = timeout(pause, peer.there.notified()).await;
+            // An inbound connection from the peer ends the pause early.
+            let _ = timeout(pause, peer.is_up.notified()).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
-    /// Tells the member why a peer could not be dialled.
-    fn tell_of_failure(&self, peer: NodeId, problem: &HandshakeError) {
+    /// Reports a failed attempt to connect to the member.
+    fn report_dial_failure(&self, peer: NodeId, problem: &HandshakeError) {
         let inbox = &self.shared.inbox;
         let refusal = match problem {
             HandshakeError::Expelled(_) => return inbox.post(Event::Removed { by: peer }),
@@ -357,9 +370,9 @@ impl Transport {
         inbox.post(Event::DialFailed { peer, refusal });
     }
 
-    /// A connection to a peer that welcomed this member, and what the peer understands.
+    /// Connects and does the handshake, with a fallback to the older greeting. Returns the peer's release too.
     async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(MaybeTls, Release), HandshakeError> {
-        let level = self.peer_set.load().said.level.clone();
+        let level = self.peer_set.load().membership.level.clone();
         let greeted = match self.greet_as(peer, route, purpose, true).await {
             Err(HandshakeError::Older(_)) if level.version == FIRST_VERSION => {
                 self.greet_as(peer, route, purpose, false).await
@@ -383,7 +396,7 @@ impl Transport {
         let mut stream = channel::dial(route, self.encryption.as_ref()).await?;
         let handshake = Handshake {
             ensemble: self.ensemble.clone(),
-            ensemble_id: self.peer_set.load().said.ensemble_id,
+            ensemble_id: self.peer_set.load().membership.ensemble_id,
             from: self.own.id,
             to: peer.id,
             purpose,
@@ -393,18 +406,18 @@ impl Transport {
             release: self.release.clone(),
         };
         let greeted = timeout(HANDSHAKE_TIMEOUT, handshake.send(&mut stream, newest)).await;
-        let release = greeted.map_err(|_| HandshakeError::Late)??;
+        let release = greeted.map_err(|_| HandshakeError::TimedOut)??;
         Ok((stream, release))
     }
 
-    async fn say(&self, peer: &Peer, lane: Lane, stream: MaybeTls, release: Release) {
+    async fn serve_outbound(&self, peer: &Peer, lane: Lane, stream: MaybeTls, release: Release) {
         let (socket, encryptor) = stream.into_sender();
         let stream = Arc::new(socket);
         let outbox = &peer.lanes[&lane];
         let mut generation =
-            self.stands(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, encryptor));
+            self.establish(peer, lane, Direction::Outbound, release, || outbox.attach(&stream, encryptor));
         tokio::select! {
-            // The peer never speaks here: whatever this ends with, the connection has ended.
+            // The peer never sends on this connection, so a readable socket means that it has ended.
             () = ended(&stream) => {}
             _ = outbox.serve(&stream, PING_EVERY) => {}
             _ = generation.changes.changed() => {}
@@ -412,23 +425,23 @@ impl Transport {
         self.close(peer, &generation);
     }
 
-    /// The member knows of the connection to this peer: from now on messages are taken. Not before, so that nothing
-    /// that belongs behind lost messages is sent on a new connection.
+    /// Opens the outboxes, when a turn takes `Event::Connected`. If they opened earlier, the successors of lost
+    /// messages could leave on the new connection.
     pub(in crate::shell) fn open(&self, to: NodeId) {
         let Some(peer) = self.peer(to) else { return };
         let mut connections = peer.lock();
-        let level = &self.peer_set.load().said.level;
+        let level = &self.peer_set.load().membership.level;
         if connections.release.as_ref().is_some_and(|release| level.check(release).is_err()) {
-            // The level rose while it connected.
+            // The feature level rose while the peer connected.
             self.close_all(&peer, &mut connections);
         } else if *peer.connected.borrow() {
             peer.lanes.values().for_each(Outbox::open);
         }
     }
 
-    /// One of the four connections stands; it is to be closed when the generation that this gives is over. `attach` is done
-    /// before anybody else can close or open anything.
-    fn stands(
+    /// Registers one of the four connections, and returns its generation. The fourth one posts `Event::Connected`.
+    /// `attach` runs under the peer's lock, so no other thread closes or opens the outbox meanwhile.
+    fn establish(
         &self,
         peer: &Peer,
         lane: Lane,
@@ -438,7 +451,7 @@ impl Transport {
     ) -> Generation {
         let mut connections = peer.lock();
         if !connections.established.insert((lane, direction)) {
-            // The peer dials anew before its old connection was seen to break.
+            // The peer has reconnected before this member noticed the end of the old connection.
             self.close_all(peer, &mut connections);
             connections.established.insert((lane, direction));
         }
@@ -462,10 +475,11 @@ impl Transport {
         }
     }
 
-    /// To be called under the lock, so that whatever stands from then on belongs to the next generation.
+    /// Ends the current generation. The caller holds the peer's lock, so later connections belong to the next
+    /// generation.
     fn close_all(&self, peer: &Peer, connections: &mut Connections) {
         peer.lanes.values().for_each(Outbox::close);
-        // First this, then the news: nothing that a reader still has comes behind it.
+        // The generation changes first, so that no reader posts a message after `ConnectionLost`.
         peer.generation.send_modify(|generation| *generation += 1);
         *connections = Connections::default();
         if peer.connected.send_replace(false) {
@@ -477,7 +491,8 @@ impl Transport {
 }
 
 impl PeerSender for Transport {
-    /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never breaks a connection.
+    /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never
+    /// breaks a connection.
     fn offer(&self, to: NodeId, message: &PeerMessage) -> Result<(), PeerAnswer> {
         let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
         let outbox = &peer.lanes[&message.lane()];
@@ -497,7 +512,7 @@ impl PeerSender for Transport {
     }
 }
 
-/// Resolves when the other side says something or closes.
+/// Resolves when the other side sends a byte or closes the connection.
 async fn ended(stream: &TcpStream) {
     while stream.readable().await.is_ok() {
         match stream.try_read(&mut [0]) {

@@ -1,6 +1,7 @@
-//! Reading of the inbound lanes: bytes in, events for the member out. It may not know how connections are made.
+//! Reading of the inbound lanes: decodes frames, and posts them as events for the member.
 //!
-//! A lane's task waits for the first bytes of a message and for the way back, and gives the socket to the event loop. From then on, it only waits for the end.
+//! A lane's task waits for the first bytes of a message, and until all four connections are established. Then it gives
+//! the socket to the event loop, and only waits for an error or a timeout.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
@@ -24,25 +25,27 @@ use crate::traffic::Flow;
 
 /// The most bytes of one read.
 pub(in crate::shell) const READ_BYTES: usize = 64 * 1024;
-/// After so many bytes of one lane, the other lanes and the member have their turn. Unit tests need a socket that holds several shares.
+/// Bytes that one lane may read before the other lanes and the member run. Unit tests use less, so that a socket's
+/// buffer holds several such shares.
 const BYTES_PER_TURN: usize = if cfg!(test) { 8 * 1024 } else { 1024 * 1024 };
-/// While the bytes of an incomplete message arrive, the member hears of them this often.
+/// The interval of `Event::Receiving` while a large message arrives.
 const RECEIVING_EVERY: Duration = Duration::from_millis(100);
 /// The largest frame that is accepted from a peer, in bytes: an append of several entries of bounded size.
 const FRAME_MAX: usize = 64 * 1024 * 1024;
 
-/// Other messages of this weight make a lane copy the entries of the next appends.
+/// Entries are copied once [`EntryCopier::excess`] reaches this size.
 const MIXED_BYTES: usize = 64 * 1024;
 
-/// Entries are slices of the lane's buffer, and stay long. Between large answers, each small entry would pin one of those.
+/// Decides when to copy entries out of the receive buffer. Entries are long-lived slices of it, so a small entry
+/// between large responses would pin much memory.
 #[derive(Default)]
-struct Mixture {
+struct EntryCopier {
     /// Bytes by which other messages have lately exceeded four times the appends.
     excess: usize,
 }
 
-impl Mixture {
-    /// Gives entries memory of their own while other messages fill most of the buffer.
+impl EntryCopier {
+    /// Returns entries memory of their own while other messages fill most of the buffer.
     fn separate(&mut self, message: &mut PeerMessage, weight: usize) {
         let PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) = message else {
             self.excess = (self.excess + weight).min(16 * MIXED_BYTES);
@@ -66,7 +69,7 @@ pub(super) struct Inbounds {
     next_token: AtomicU64,
 }
 
-/// Takes a lane from the event loop when its task ends.
+/// Removes a lane from the event loop when its task ends.
 struct Registration<'a> {
     transport: &'a Transport,
     token: u64,
@@ -90,10 +93,10 @@ struct Inbound {
     socket: TcpStream,
     decryptor: Option<Decryptor>,
     received: BytesMut,
-    mixture: Mixture,
+    copier: EntryCopier,
     partial_since: Option<Instant>,
-    heard_at: Instant,
-    /// Tells the task why the connection has ended. `None` afterwards.
+    received_at: Instant,
+    /// Sends the connection's error to its task. `None` afterwards.
     ended: Option<oneshot::Sender<io::Error>>,
 }
 
@@ -108,7 +111,7 @@ impl Transport {
     ) -> io::Result<()> {
         let flow = self.shared.traffic.with(peer.id);
         let mut received = BytesMut::with_capacity(READ_BYTES);
-        // The first message may be a large one, of which the member must hear while it arrives.
+        // Do not wait for a whole message: a large one must cause `Event::Receiving` while it arrives.
         while received.is_empty() {
             match timeout(SILENCE_MAX, stream.read_buf(&mut received)).await?? {
                 0 => return Err(io::ErrorKind::ConnectionReset.into()),
@@ -127,9 +130,9 @@ impl Transport {
             socket,
             decryptor,
             received,
-            mixture: Mixture::default(),
+            copier: EntryCopier::default(),
             partial_since: None,
-            heard_at: Instant::now(),
+            received_at: Instant::now(),
             ended: Some(ended),
         }));
         let _registration = self.register(&inbound)?;
@@ -148,13 +151,13 @@ impl Transport {
         let registration = Registration { transport: self, token };
         lock(&self.inbounds.lanes).insert(token, inbound.clone());
         self.shared.inbox.poller().add(&lock(inbound).socket, token)?;
-        // The poller knows nothing of the bytes that have left the socket already.
+        // The poller does not report the bytes that are buffered already.
         self.read(token, false, &mut vec![0; READ_BYTES]);
         self.shared.inbox.hand_over();
         Ok(registration)
     }
 
-    /// Queues the messages of a lane that the poller has reported. The caller then owes a turn.
+    /// Queues the messages of a lane that the poller has reported. The caller must then run a turn, or hand it over.
     pub(in crate::shell) fn read(&self, token: u64, is_closing: bool, buffer: &mut [u8]) {
         let Some(inbound) = lock(&self.inbounds.lanes).get(&token).cloned() else { return };
         let mut inbound = lock(&inbound);
@@ -171,7 +174,7 @@ impl Transport {
 }
 
 impl Inbound {
-    /// Reads until the socket is empty, or until the lane has had its share.
+    /// Reads until the socket is empty, or for [`BYTES_PER_TURN`].
     fn read(&mut self, shared: &Shared, token: u64, is_closing: bool, buffer: &mut [u8]) -> io::Result<()> {
         let mut share = BYTES_PER_TURN;
         let mut is_empty = false;
@@ -183,7 +186,8 @@ impl Inbound {
             if share == 0 && self.decryptor.as_ref().is_none_or(Decryptor::is_empty) {
                 return shared.inbox.poller().rearm(&self.socket, token);
             }
-            // No read goes beyond the capacity: the buffer of a large message would double, and its entries would pin it.
+            // No read goes beyond the capacity: the buffer of a large message would double, and its entries would pin
+            // it.
             self.received.reserve(1);
             let room = buffer.len().min(self.received.capacity() - self.received.len());
             let read = match &mut self.decryptor {
@@ -197,9 +201,9 @@ impl Inbound {
             };
             self.received.extend_from_slice(&buffer[..bytes]);
             self.flow.count_received(bytes);
-            self.heard_at = Instant::now();
+            self.received_at = Instant::now();
             share = share.saturating_sub(bytes);
-            // That saves the read which would find nothing.
+            // A short read shows that the socket is empty, which saves one system call.
             is_empty = bytes < room && self.decryptor.is_none() && !is_closing;
         }
     }
@@ -207,28 +211,30 @@ impl Inbound {
     fn post_messages(&mut self, shared: &Shared) -> io::Result<()> {
         let from = self.peer.id;
         let questions = &shared.questions;
-        let stands = || *self.peer.generation.borrow() == self.generation;
+        let is_open = || *self.peer.generation.borrow() == self.generation;
         while let Some(mut message) = decode_frame(&mut self.received, FRAME_MAX).map_err(io::Error::other)? {
             let weight = message.weight();
-            self.mixture.separate(&mut message, weight);
+            self.copier.separate(&mut message, weight);
             match message {
                 PeerMessage::Question { topic, number, question } => questions.asked(from, topic, number, question),
                 PeerMessage::Answer { topic, number, answer } => questions.answered(from, topic, number, answer),
-                message => shared.inbox.post_peer(Event::Peer { from, message }, weight, stands),
+                message => shared.inbox.post_peer(Event::Peer { from, message }, weight, is_open),
             }
         }
         if self.received.is_empty() || self.lane == Lane::Control {
             self.partial_since = None;
-        } else if self.heard_at.duration_since(*self.partial_since.get_or_insert(self.heard_at)) >= RECEIVING_EVERY {
-            self.partial_since = Some(self.heard_at);
+        } else if self.received_at.duration_since(*self.partial_since.get_or_insert(self.received_at))
+            >= RECEIVING_EVERY
+        {
+            self.partial_since = Some(self.received_at);
             shared.inbox.post_from_loop(Event::Receiving(from));
         }
         Ok(())
     }
 
-    /// How much longer the peer may be silent. Bytes that a busy member has not read yet are no silence.
+    /// The time until the connection times out, or `None` if it has. Unread bytes in the socket restart the timeout.
     fn silence_left(&self) -> Option<Duration> {
-        let left = SILENCE_MAX.checked_sub(self.heard_at.elapsed());
+        let left = SILENCE_MAX.checked_sub(self.received_at.elapsed());
         left.or_else(|| self.socket.peek(&mut [0]).is_ok().then_some(SILENCE_MAX))
     }
 }
@@ -256,7 +262,8 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    /// A lane whose socket holds these messages already, and its far side. A Unix socket delivers within the sender's call.
+    /// A lane whose socket holds these messages already, and its far side. A Unix socket delivers within the sender's
+    /// call.
     fn lane_with(shared: &Shared, messages: &[PeerMessage]) -> (Inbound, UnixStream) {
         let (near, mut far) = UnixStream::pair().unwrap();
         [&near, &far].into_iter().for_each(|socket| socket.set_nonblocking(true).unwrap());
@@ -272,16 +279,17 @@ mod tests {
             socket: OwnedFd::from(near).into(),
             decryptor: None,
             received: BytesMut::with_capacity(READ_BYTES),
-            mixture: Mixture::default(),
+            copier: EntryCopier::default(),
             partial_since: None,
-            heard_at: Instant::now(),
+            received_at: Instant::now(),
             ended: None,
         };
         shared.inbox.poller().add(&inbound.socket, 7).unwrap();
         (inbound, far)
     }
 
-    /// Reads the lane once, as the event loop does. The poller must report it. Returns the messages for the member, and the result.
+    /// Reads the lane once, as the event loop does. The poller must report it. Returns the messages for the member, and
+    /// the result.
     fn turn(shared: &Shared, inbound: &mut Inbound) -> (Vec<PeerMessage>, io::Result<()>) {
         let poller = shared.inbox.poller();
         let ready: Vec<_> = poller.wait(&mut Events::default(), false).collect();
@@ -344,9 +352,9 @@ mod tests {
             let entries = vec![Entry { term: Term(1), body: Body::Command(batch.clone()) }].into();
             let message = Message::AppendEntries { previous: LogId::default(), entries, commit: Index::ZERO };
             let mut append = PeerMessage::Raft(Envelope { from: NodeId(1), to: NodeId(2), term: Term(1), message });
-            let mut mixture = Mixture::default();
-            mixture.separate(&mut PeerMessage::BulkPing, answer_bytes);
-            mixture.separate(&mut append, 100);
+            let mut copier = EntryCopier::default();
+            copier.separate(&mut PeerMessage::BulkPing, answer_bytes);
+            copier.separate(&mut append, 100);
             assert_eq!(batch.bytes().is_unique(), is_copied);
         }
     }

@@ -1,4 +1,4 @@
-//! The file of a state that state repair has replaced. It may not know why that state differed.
+//! The file of a state that state repair has replaced.
 //!
 //! It is a backup file, so `conclave snapshot restore` reads it. There is at most one, and only an operator removes it.
 //! If the disk has no room for the state, an empty file stands for it, so the status still reports the repair.
@@ -12,29 +12,29 @@ use super::{SYNC_EVERY_MAX, Snapshots, UNFINISHED, snapshot_pieces};
 use crate::shell::data_folder::DIVERGED_FILE;
 
 impl<S: Storage> Snapshots<S> {
-    /// Writes the file durably, unless it holds an earlier state. After an error it takes no room.
-    pub(crate) fn keep_diverged(&mut self, order: &SnapshotRequest) -> io::Result<()> {
+    /// Saves the state durably, unless the file holds an earlier one. A failed write leaves only the empty file.
+    pub(crate) fn keep_diverged(&mut self, request: &SnapshotRequest) -> io::Result<()> {
         let exists = self.storage.list()?.iter().any(|name| name == DIVERGED_FILE);
         let file = if exists { self.storage.open(DIVERGED_FILE)? } else { self.storage.create(DIVERGED_FILE)? };
         self.storage.sync_folder()?;
         if self.storage.length(&file)? > 0 {
             return Err(io::Error::other(format!("{DIVERGED_FILE} holds an earlier one")));
         }
-        if order.alone {
+        if request.alone {
             return Err(io::Error::other("the disk is too small for a further copy of the state"));
         }
         let unfinished = format!("{DIVERGED_FILE}{UNFINISHED}");
         // If the removal fails, the next start removes the file.
-        self.write_unchecked(&unfinished, order).inspect_err(|_| drop(self.storage.remove(&unfinished)))?;
+        self.write_unchecked(&unfinished, request).inspect_err(|_| drop(self.storage.remove(&unfinished)))?;
         self.storage.rename(&unfinished, DIVERGED_FILE)?;
         self.storage.sync_folder()
     }
 
-    fn write_unchecked(&mut self, name: &str, order: &SnapshotRequest) -> io::Result<()> {
+    fn write_unchecked(&mut self, name: &str, request: &SnapshotRequest) -> io::Result<()> {
         let file = self.storage.create(name)?;
         let mut written = 0;
         let mut synced = 0;
-        for piece in snapshot_pieces(&order.meta, &order.state) {
+        for piece in snapshot_pieces(&request.meta, &request.state) {
             self.storage.write_at(&file, written, &[IoSlice::new(&piece)])?;
             written += piece.len() as u64;
             if written - synced >= SYNC_EVERY_MAX {

@@ -1,14 +1,11 @@
-//! Snapshots in files: the state after some entry, with what consensus must know of that entry.
+//! The folder of snapshot files: saving, loading and retention. It uses no threads, so the simulator runs it too.
 //!
-//! A file is written under a temporary name, synced, read again, renamed, and the folder synced; the one before stays
-//! beside it, and the next one is written over the one before that. While there is little room on the disk only the newest
-//! stays, and where that room is too little for a new file the others go first, once the newest was read and is whole.
+//! A file is written under a temporary name, synced, verified and renamed. Then the folder is synced. The two newest
+//! snapshots are kept, or only one if disk space is short. If a new file does not fit, the newest snapshot is verified
+//! and the older ones are removed first.
 //!
-//! Large files are written over and not removed, because the log's syncs wait while a file system removes one. A file is synced
-//! in small steps for the same reason.
-//!
-//! Layout: magic (4), format (1), length of the head (4), head, CRC-32C of all before it (4), then the blocks of the state,
-//! each with its own checksum. This file may not know when a snapshot is due.
+//! The log's syncs wait while a file system removes a large file. So an obsolete snapshot becomes the *spare*, which
+//! the next snapshot overwrites. Files are synced in small steps for the same reason.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -38,53 +35,55 @@ pub use self::receiving::IncomingSnapshot;
 const PREFIX: &str = "snapshot-";
 const UNFINISHED: &str = ".unfinished";
 const DAMAGED: &str = ".damaged";
-/// The file of a snapshot that is not needed any more, for the next one.
+/// The name of an obsolete snapshot that the next one overwrites.
 const SPARE: &str = "snapshot.spare";
 /// How many complete snapshots are kept.
 const KEEP: usize = 2;
-/// Bytes after which what was written is synced, at least and at most: a sync of much at once holds up those of the log.
+/// Minimum and maximum bytes between two syncs. A large sync delays the log's syncs.
 const SYNC_EVERY: u64 = 128 << 10;
 const SYNC_EVERY_MAX: u64 = 1 << 20;
-/// More than the head of a file and the beginning of its first block.
+/// Bytes of the spare that are zeroed before reuse. They cover the head and the start of the first block.
 const BEGINNING_BYTES: usize = 128 << 10;
-/// Bytes at the end of a file that tell it from any other: the checksum of its last block rests on all before it.
+/// The size of a file's *mark*: its last bytes. They identify the file, because the last checksum depends on all
+/// blocks.
 const MARK_BYTES: usize = 8;
 
 /// The snapshots of one member.
 pub struct Snapshots<S: Storage> {
     storage: S,
     specs: Vec<TableSpec>,
-    /// Those that cannot be read, or not by this version, and why. They may be whole, and stay until a newer one is kept.
+    /// Files that are unreadable or of an unsupported format, with their errors. They may be intact, so they stay until
+    /// a newer snapshot is saved.
     unread: BTreeMap<String, io::Error>,
-    /// Shared with every file that is just sent to a peer.
+    /// Each open [`SnapshotFile`] holds a clone, so the reference count shows whether a transfer is running.
     sent: Arc<()>,
 }
 
-/// The newest snapshot that is whole, if there is one, and what was wrong with newer ones.
+/// The newest intact snapshot, and a description of each newer file that was skipped.
 pub(crate) type Newest = (Option<(SnapshotMeta, State)>, Vec<String>);
 
-/// The same, with the files and what is wrong with each.
+/// The newest intact snapshot, and the name and error of each newer file.
 pub(crate) type Found = (Option<(SnapshotMeta, State)>, Vec<(String, io::Error)>);
 
-/// A file of a snapshot, to be read piece by piece.
+/// A snapshot file that is open for a transfer.
 pub struct SnapshotFile<F> {
     file: F,
     /// Its length in bytes.
     pub length: u64,
-    /// Where it stands.
+    /// Its last entry and membership.
     pub meta: SnapshotMeta,
-    /// By which it is told from every other file of the same length.
+    /// Its last eight bytes, which distinguish it from other snapshots of the same length.
     pub mark: u64,
-    /// Nobody writes over a file as long as there are such.
+    /// While this exists, no snapshot becomes the spare.
     _sent: Arc<()>,
 }
 
 /// A snapshot that is being written, a piece at a time.
 pub(crate) struct Saving<F> {
-    order: SnapshotRequest,
+    request: SnapshotRequest,
     file: F,
     stage: Stage,
-    /// Older ones went to make room for it.
+    /// Older snapshots were removed for this one already, so a second failure is final.
     made_room: bool,
 }
 
@@ -94,7 +93,7 @@ enum Stage {
 }
 
 impl<F> SnapshotFile<F> {
-    /// Memory for the piece that begins there, of at most so many bytes; none at the end.
+    /// A buffer for up to `most` bytes from offset `at`. It is empty at the end of the file.
     fn piece(&self, at: u64, most: usize) -> Vec<u8> {
         let rest = usize::try_from(self.length.saturating_sub(at)).unwrap_or(usize::MAX);
         vec![0; rest.min(most)]
@@ -102,8 +101,7 @@ impl<F> SnapshotFile<F> {
 }
 
 impl SnapshotFile<OwnedFd> {
-    /// What [`Snapshots::read`] gives, while others have to do with the folder: whoever writes a snapshot there has it for as
-    /// long as a sync takes.
+    /// [`Snapshots::read`] without the folder's lock, which a snapshot's writer holds during each sync.
     pub(in crate::shell) fn read(&self, at: u64, most: usize) -> io::Result<Vec<u8>> {
         let mut piece = self.piece(at, most);
         File::from(self.file.try_clone()?).read_exact_at(&mut piece, at)?;
@@ -112,12 +110,13 @@ impl SnapshotFile<OwnedFd> {
 }
 
 impl<S: Storage> Snapshots<S> {
-    /// Opens the folder and removes what was left unfinished. What is there from now on outlives a loss of power: a process
-    /// that died between giving a snapshot its name and syncing the folder left that to the system's cache, and whoever finds
-    /// it lets the log go on its word.
+    /// Opens the folder, removes unfinished files, and syncs the folder.
+    ///
+    /// The previous process may have died between a rename and its sync. That snapshot must be durable before the log
+    /// is purged up to it.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails.
     pub fn open(mut storage: S, specs: Vec<TableSpec>) -> io::Result<Snapshots<S>> {
         for name in storage.list()? {
             if name.ends_with(UNFINISHED) {
@@ -129,16 +128,16 @@ impl<S: Storage> Snapshots<S> {
         Ok(Snapshots::read_only(storage, specs))
     }
 
-    /// To look at files without touching any.
+    /// Opens the folder for inspection, without removing or syncing anything.
     #[must_use]
     pub fn read_only(storage: S, specs: Vec<TableSpec>) -> Snapshots<S> {
         Snapshots { storage, specs, unread: BTreeMap::new(), sent: Arc::default() }
     }
 
-    /// Reads the file of this name from its first to its last byte.
+    /// Loads the snapshot with this file name.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails, or the snapshot is corrupt.
     pub fn read_whole(&mut self, name: &str) -> io::Result<(SnapshotMeta, State)> {
         let file = self.storage.open(name)?;
         self.load(&file)
@@ -147,86 +146,84 @@ impl<S: Storage> Snapshots<S> {
     /// Writes a snapshot durably, reads it again, and removes all but the newest ones.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
-    pub fn save(&mut self, order: &SnapshotRequest) -> io::Result<()> {
-        let mut saving = self.begin_saving(order)?;
-        while self.save_on(&mut saving)? {}
+    /// The storage fails, or the snapshot is corrupt.
+    pub fn save(&mut self, request: &SnapshotRequest) -> io::Result<()> {
+        let mut saving = self.begin_saving(request)?;
+        while self.save_step(&mut saving)? {}
         Ok(())
     }
 
     /// Begins to write a snapshot.
-    pub(crate) fn begin_saving(&mut self, order: &SnapshotRequest) -> io::Result<Saving<S::File>> {
-        let file = self.create(&unfinished_name(order))?;
+    pub(crate) fn begin_saving(&mut self, request: &SnapshotRequest) -> io::Result<Saving<S::File>> {
+        let file = self.create(&unfinished_name(request))?;
         crash_site("snapshot.after-create");
-        Ok(Saving { order: order.clone(), file, stage: Stage::first(order), made_room: false })
+        Ok(Saving { request: request.clone(), file, stage: Stage::first(request), made_room: false })
     }
 
-    /// Writes on for a moment, or reads again what was written. False once the snapshot is kept. One that comes to nothing
-    /// takes no room.
-    pub(crate) fn save_on(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
+    /// Writes or verifies one piece. Returns false once the snapshot is saved. After an error, its file is removed.
+    pub(crate) fn save_step(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
         let problem = match self.save_a_piece(saving) {
             Err(problem) => problem,
             saved => return saved,
         };
-        // What cannot be removed is removed by the next start.
-        let _ = self.storage.remove(&unfinished_name(&saving.order));
-        if !(saving.order.alone && log::is_full(&problem) && !saving.made_room && self.make_room()?) {
+        // If the removal fails, the next start removes the file.
+        let _ = self.storage.remove(&unfinished_name(&saving.request));
+        if !(saving.request.alone && log::is_full(&problem) && !saving.made_room && self.make_room()?) {
             return Err(problem);
         }
         saving.made_room = true;
-        saving.file = self.create(&unfinished_name(&saving.order))?;
-        saving.stage = Stage::first(&saving.order);
+        saving.file = self.create(&unfinished_name(&saving.request))?;
+        saving.stage = Stage::first(&saving.request);
         Ok(true)
     }
 
-    /// Removes what is older than the newest snapshot, if that one is whole, and what is kept only to be looked at. Whether
-    /// that was anything.
+    /// Removes the damaged files and, if the newest snapshot is intact, all other snapshots. Returns whether it removed
+    /// any.
     fn make_room(&mut self) -> io::Result<bool> {
-        let mut going = self.set_aside_before()?;
+        let mut obsolete = self.damaged_names()?;
         let newest = self.names()?.pop();
         let mut others = complete(&mut self.storage)?;
         others.retain(|name| Some(name) != newest.as_ref());
         if let Some(newest) = newest.filter(|_| !others.is_empty())
-            && self.is_whole(&newest)
+            && self.is_intact(&newest)
         {
-            going.append(&mut others);
+            obsolete.append(&mut others);
         }
-        for name in &going {
+        for name in &obsolete {
             self.storage.remove(name)?;
         }
         self.storage.sync_folder()?;
-        Ok(!going.is_empty())
+        Ok(!obsolete.is_empty())
     }
 
-    /// Whether this file is what was written, as far as can be told by reading it.
-    fn is_whole(&mut self, name: &str) -> bool {
+    fn is_intact(&mut self, name: &str) -> bool {
         self.check(name).is_ok()
     }
 
-    /// Reads the file of this name to its end, a block at a time, to know whether it is what was written, and how large its tables are.
+    /// Verifies a file with memory for one block, and returns the sizes of its tables.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails, or the snapshot is corrupt.
     pub fn check(&mut self, name: &str) -> io::Result<Vec<TableSize>> {
         let (file, mut checking) = self.begin_checking(name)?;
-        while self.check_on(&file, &mut checking)? {}
+        while self.check_step(&file, &mut checking)? {}
         Ok(checking.sizes().to_vec())
     }
 
-    /// Begins to read a file, to know whether it is what was written.
+    /// Opens a file for verification.
     pub(in crate::shell) fn begin_checking(&mut self, name: &str) -> io::Result<(S::File, Checking)> {
         let file = self.storage.open(name)?;
         let checking = Checking::begin(&mut self.storage, &file)?;
         Ok((file, checking))
     }
 
-    /// Reads on for a moment. False once the whole file was read and is whole.
-    pub(in crate::shell) fn check_on(&mut self, file: &S::File, checking: &mut Checking) -> io::Result<bool> {
+    /// Verifies one block. Returns false once the whole file is verified.
+    pub(in crate::shell) fn check_step(&mut self, file: &S::File, checking: &mut Checking) -> io::Result<bool> {
         Ok(checking.step(&mut self.storage, file)?.is_some())
     }
 
     fn save_a_piece(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
-        let Saving { order, file, stage, .. } = saving;
+        let Saving { request, file, stage, .. } = saving;
         match stage {
             Stage::Writing { pieces, written, synced, sync_after } => match pieces.next() {
                 Some(piece) => {
@@ -235,7 +232,8 @@ impl<S: Storage> Snapshots<S> {
                     crash_site("snapshot.after-piece");
                     if *written - *synced >= *sync_after {
                         self.storage.sync(file)?;
-                        // It is read again from the device. To forget all of a large file at once holds a processor for long.
+                        // Verification must read from the device. Dropping a large file's cache at once would occupy a
+                        // CPU for long.
                         self.storage.drop_cache(file, *written)?;
                         *synced = *written;
                         crash_site("snapshot.after-early-sync");
@@ -251,8 +249,8 @@ impl<S: Storage> Snapshots<S> {
             },
             Stage::Checking(checking) => {
                 if checking.step(&mut self.storage, file)?.is_none() {
-                    let keep = if order.alone { 1 } else { KEEP };
-                    self.finish(file, &unfinished_name(order), &name_of(order.meta.last.index), keep)?;
+                    let keep = if request.alone { 1 } else { KEEP };
+                    self.finish(file, &unfinished_name(request), &name_of(request.meta.last.index), keep)?;
                     return Ok(false);
                 }
             }
@@ -260,27 +258,27 @@ impl<S: Storage> Snapshots<S> {
         Ok(true)
     }
 
-    /// The newest snapshot that is whole, and what was wrong with newer ones, which are set aside.
+    /// Loads the newest intact snapshot. Newer files that fail to load are set aside and described.
     ///
     /// # Errors
-    /// The storage's own, but for what it does not give of a file.
+    /// The folder cannot be listed or changed. An unreadable file is no error.
     pub fn newest(&mut self) -> io::Result<Newest> {
         let (found, problems) = self.find_newest()?;
-        let told = problems.iter().map(|(name, problem)| format!("{name}: {problem}")).collect();
+        let descriptions = problems.iter().map(|(name, problem)| format!("{name}: {problem}")).collect();
         for (name, problem) in problems {
             self.set_aside(&name, problem)?;
         }
-        Ok((found, told))
+        Ok((found, descriptions))
     }
 
-    /// The same, with all files where they are.
+    /// [`Snapshots::newest`] without setting any file aside.
     ///
     /// # Errors
     /// The folder cannot be read.
     pub fn find_newest(&mut self) -> io::Result<Found> {
         let mut problems = Vec::new();
         for name in self.names()?.into_iter().rev() {
-            // What was wrong on the way here, or in the system's cache, is not wrong with the file: it is asked twice.
+            // The error may be transient, or in the page cache. So the second attempt reads from the device.
             match self.read_whole(&name).or_else(|_| self.read_from_device(&name)) {
                 Ok(found) => return Ok((Some(found), problems)),
                 Err(problem) => problems.push((name, problem)),
@@ -289,7 +287,7 @@ impl<S: Storage> Snapshots<S> {
         Ok((None, problems))
     }
 
-    /// What the disk knows of the state: the newest snapshot that is whole, or the state with which everything began.
+    /// The newest intact snapshot, or the empty initial state if there are no snapshots.
     pub(in crate::shell) fn last_known(&mut self, membership: &Membership) -> io::Result<(SnapshotMeta, State)> {
         let (found, problems) = self.find_newest()?;
         match (found, problems.into_iter().next()) {
@@ -308,12 +306,14 @@ impl<S: Storage> Snapshots<S> {
         self.load(&file)
     }
 
-    /// A file that is of no use now: it is neither sent to a peer nor counted as one to fall back to. What is damaged gets
-    /// another name, to be looked at; of several the last one stays once another snapshot is kept. What could not be read, or is
-    /// another version's, may be whole and all that the log goes on from: it stays where it is until then.
+    /// Excludes a file from transfers and from recovery.
+    ///
+    /// A damaged file is renamed to `*.damaged` for inspection. The next saved snapshot removes all such files but the
+    /// newest. An unreadable or unsupported file may be intact, and the log may depend on it. So it keeps its name
+    /// until the next snapshot is saved.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn set_aside(&mut self, name: &str, problem: io::Error) -> io::Result<()> {
         if !is_damage(&problem) {
             self.unread.insert(name.to_owned(), problem);
@@ -325,22 +325,22 @@ impl<S: Storage> Snapshots<S> {
         self.storage.sync_folder()
     }
 
-    /// Damaged files that were set aside, the last one at the end.
-    fn set_aside_before(&mut self) -> io::Result<Vec<String>> {
+    /// The names of the `*.damaged` files, the newest last.
+    fn damaged_names(&mut self) -> io::Result<Vec<String>> {
         let mut names = self.storage.list()?;
         names.retain(|name| name.ends_with(DAMAGED));
         Ok(names)
     }
 
-    /// The newest file that was set aside though it may be whole, and why.
+    /// The newest unreadable or unsupported file, with its error.
     pub(in crate::shell) fn unread(&self) -> Option<(&str, &io::Error)> {
         self.unread.last_key_value().map(|(name, problem)| (name.as_str(), problem))
     }
 
-    /// The newest snapshot, to be sent to a peer. Its blocks are checked by whoever receives it.
+    /// Opens the newest snapshot for a transfer. Only its head is verified, because the receiver verifies the blocks.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails, or the snapshot is corrupt.
     pub fn newest_file(&mut self) -> io::Result<Option<SnapshotFile<S::File>>> {
         let Some(name) = self.names()?.pop() else { return Ok(None) };
         let file = self.storage.open(&name)?;
@@ -354,15 +354,14 @@ impl<S: Storage> Snapshots<S> {
     /// A piece of a snapshot, at most `most` bytes; empty at the end.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails, or the snapshot is corrupt.
     pub fn read(&mut self, snapshot: &SnapshotFile<S::File>, at: u64, most: usize) -> io::Result<Vec<u8>> {
         let mut piece = snapshot.piece(at, most);
         self.storage.read_at(&snapshot.file, at, &mut piece)?;
         Ok(piece)
     }
 
-    /// A file to be written from its beginning: that of a snapshot which is not needed any more, if there is one. While a file
-    /// system removes a large file it keeps whoever syncs a log on it waiting, 0.1 s and more.
+    /// Creates a file, or reuses the spare. Removing a large file would block the log's syncs for 0.1 s or more.
     fn create(&mut self, name: &str) -> io::Result<S::File> {
         let existing = self.storage.list()?;
         if existing.iter().any(|existing| existing == name) {
@@ -373,12 +372,12 @@ impl<S: Storage> Snapshots<S> {
         }
         self.storage.rename(SPARE, name)?;
         crash_site("snapshot.spare.after-rename");
-        // What is written now must not be found under a name that it had before.
+        // After a crash, the new content must not appear under the file's old name.
         self.storage.sync_folder()?;
         crash_site("snapshot.spare.after-folder-sync");
         let file = self.storage.open(name)?;
-        // A disk may lose what is written now. What stands there instead must not pass for a snapshot: without its beginning it
-        // does not, for each block rests on those before it.
+        // If the disk loses the coming writes, the old content must not verify as the new snapshot. Zeroing its start
+        // is enough, because each block's checksum depends on the earlier blocks.
         let beginning = usize::try_from(self.storage.length(&file)?).unwrap_or(usize::MAX).min(BEGINNING_BYTES);
         self.storage.write_at(&file, 0, &[IoSlice::new(&vec![0; beginning])])?;
         crash_site("snapshot.spare.before-sync");
@@ -395,17 +394,17 @@ impl<S: Storage> Snapshots<S> {
         crash_site("snapshot.before-dropping-the-oldest");
         self.unread.remove(name);
         let mut kept = self.names()?;
-        // Nobody gets a file that changes while it is sent.
+        // During a transfer no file becomes the spare, because the sender may still read it.
         let oldest = kept.drain(..kept.len().saturating_sub(keep)).next_back();
         if let Some(oldest) = oldest.filter(|_| keep == KEEP && Arc::strong_count(&self.sent) == 1) {
             self.storage.rename(&oldest, SPARE)?;
             crash_site("snapshot.after-dropping-the-oldest");
         }
-        let mut going = complete(&mut self.storage)?;
-        going.retain(|name| !kept.contains(name));
-        let mut damaged = self.set_aside_before()?;
+        let mut obsolete = complete(&mut self.storage)?;
+        obsolete.retain(|name| !kept.contains(name));
+        let mut damaged = self.damaged_names()?;
         damaged.pop();
-        for old in going.iter().chain(&damaged) {
+        for old in obsolete.iter().chain(&damaged) {
             self.storage.remove(old)?;
         }
         self.unread.clear();
@@ -414,7 +413,7 @@ impl<S: Storage> Snapshots<S> {
         Ok(())
     }
 
-    /// Complete snapshots that count, the newest last.
+    /// The names of the complete snapshots that are not set aside, the newest last.
     pub(crate) fn names(&mut self) -> io::Result<Vec<String>> {
         let mut names = complete(&mut self.storage)?;
         names.retain(|name| !self.unread.contains_key(name));
@@ -440,7 +439,7 @@ pub(in crate::shell) fn complete<S: Storage>(storage: &mut S) -> io::Result<Vec<
 /// Reads a snapshot from a stream, from its first to its last byte.
 ///
 /// # Errors
-/// It cannot be read, or is not whole.
+/// The read fails, or the snapshot is corrupt.
 pub fn load_stream(source: &mut dyn io::Read, specs: &[TableSpec]) -> io::Result<(SnapshotMeta, State)> {
     let mut blocks = Blocks::begin(source)?;
     let mut restore = Restore::new(specs);
@@ -453,7 +452,7 @@ pub fn load_stream(source: &mut dyn io::Read, specs: &[TableSpec]) -> io::Result
 /// Checks a snapshot in a stream, with memory for one block.
 ///
 /// # Errors
-/// It cannot be read, or is not whole.
+/// The read fails, or the snapshot is corrupt.
 pub fn check_stream(source: &mut dyn io::Read) -> io::Result<SnapshotMeta> {
     let mut blocks = Blocks::begin(source)?;
     let mut check = Check::default();
@@ -464,7 +463,7 @@ pub fn check_stream(source: &mut dyn io::Read) -> io::Result<SnapshotMeta> {
     Ok(blocks.meta)
 }
 
-/// A snapshot as it stands in a file, piece by piece.
+/// Encodes a snapshot file, piece by piece.
 pub fn snapshot_pieces(meta: &SnapshotMeta, state: &State) -> impl Iterator<Item = Bytes> + Send + use<> {
     std::iter::once(snapshot_head(meta)).chain(state.snapshot())
 }
@@ -475,8 +474,8 @@ pub fn snapshot_head(meta: &SnapshotMeta) -> Bytes {
 }
 
 impl<F> Saving<F> {
-    /// The step before took so long. If that was a sync, the next one is of as much more as this one was slower than a
-    /// millisecond: where each takes long however little it is of, many small ones would let the log grow meanwhile.
+    /// Adapts the size of syncs to the duration of the last step, if that was a sync: [`SYNC_EVERY`] bytes for each
+    /// millisecond. On a disk with slow syncs, many small ones would take so long that the log grows meanwhile.
     pub(crate) fn took(&mut self, time: Duration) {
         if let Stage::Writing { written, synced, sync_after, .. } = &mut self.stage
             && written == synced
@@ -488,8 +487,8 @@ impl<F> Saving<F> {
 }
 
 impl Stage {
-    fn first(order: &SnapshotRequest) -> Stage {
-        let pieces = Box::new(snapshot_pieces(&order.meta, &order.state));
+    fn first(request: &SnapshotRequest) -> Stage {
+        let pieces = Box::new(snapshot_pieces(&request.meta, &request.state));
         Stage::Writing { pieces, written: 0, synced: 0, sync_after: SYNC_EVERY }
     }
 }
@@ -499,8 +498,8 @@ pub(in crate::shell) fn needs_log(name: &str) -> bool {
     name.starts_with(PREFIX) || name == term_starts::FILE
 }
 
-fn unfinished_name(order: &SnapshotRequest) -> String {
-    format!("{}{UNFINISHED}", name_of(order.meta.last.index))
+fn unfinished_name(request: &SnapshotRequest) -> String {
+    format!("{}{UNFINISHED}", name_of(request.meta.last.index))
 }
 
 fn name_of(index: Index) -> String {

@@ -1,6 +1,7 @@
-//! A snapshot that comes from a peer: written down a piece at a time, and read behind that, so that its state is there soon
-//! after its last byte. It is kept only once all of it was synced and read again from the device. This file may not know
-//! connections, nor who writes and syncs the file before its end is there.
+//! Reception of a peer's snapshot into the folder.
+//!
+//! The state is built while the pieces arrive, so it is ready soon after the last byte. The file gets its final name
+//! only after it is synced and verified from the device.
 
 use std::io::{self, IoSlice};
 
@@ -10,8 +11,8 @@ use state::State;
 
 use super::{Checking, KEEP, Loading, Snapshots, UNFINISHED, name_of};
 
-/// Bytes that are read at a time, about: several pieces, to catch up after a broken connection, and soon over for whoever
-/// else needs the folder.
+/// Approximate bytes that one step reads. That is several pieces, so that loading catches up after a reconnect, but it
+/// holds the folder's lock only briefly.
 const READ_AT_ONCE: usize = 1 << 20;
 
 /// A snapshot that is being received.
@@ -19,38 +20,39 @@ pub struct IncomingSnapshot<F> {
     file: F,
     written: u64,
     stage: Stage,
-    /// The disk is full, so no other snapshot stays beside it.
+    /// The disk is full, so all other snapshots are removed once this one is saved.
     pub(in crate::shell) alone: bool,
 }
 
 enum Stage {
-    /// The rest is still to come, or to be read. Not begun at first, and after a broken connection.
+    /// The state is being built. `None` before the head is read, and after [`IncomingSnapshot::pause`].
     Loading(Option<Box<Loading>>),
-    /// All of it was read and is whole; now it is read from the device.
+    /// The state is complete, and the file is being verified from the device.
     Checking(Box<(Checking, SnapshotMeta, State)>),
-    /// It is no snapshot, not that of these tables, or not on the disk.
+    /// The file is corrupt, has unknown tables, or could not be synced.
     Refused(io::Error),
-    /// It is kept.
+    /// The result was returned.
     Over,
 }
 
 impl<F> IncomingSnapshot<F> {
-    /// The file, to write and sync what comes of it.
+    /// The file, for a caller that writes and syncs the pieces itself.
     pub(in crate::shell) fn file(&self) -> &F {
         &self.file
     }
 
-    /// What came will not become a snapshot, for this reason.
+    /// Marks the snapshot as failed.
     pub(in crate::shell) fn refuse(&mut self, problem: io::Error) {
         self.stage = Stage::Refused(problem);
     }
 
-    /// Whether what came so far cannot become a snapshot: the rest need not come.
+    /// Whether the snapshot has failed already, so that the transfer can end early.
     pub fn is_refused(&self) -> bool {
         matches!(self.stage, Stage::Refused(_))
     }
 
-    /// Lets go of what was read: nobody knows when the rest will come, and a state takes much memory. It is read anew then.
+    /// Frees the partial state when the connection breaks, because the sender may never return. A resumed transfer
+    /// rebuilds the state from the file.
     pub fn pause(&mut self) {
         if matches!(self.stage, Stage::Loading(_)) {
             self.stage = Stage::Loading(None);
@@ -59,27 +61,27 @@ impl<F> IncomingSnapshot<F> {
 }
 
 impl<S: Storage> Snapshots<S> {
-    /// Begins to write down a snapshot that comes from a peer.
+    /// Creates the file for a peer's snapshot.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn begin_receiving(&mut self) -> io::Result<IncomingSnapshot<S::File>> {
         let file = self.create(&received_name())?;
         crash_site("transfer.receive.after-create");
         Ok(IncomingSnapshot { file, written: 0, stage: Stage::Loading(None), alone: false })
     }
 
-    /// Writes down the next piece of it and reads on. What is found wrong by that is told when all is across.
+    /// Appends a piece, and loads more blocks. [`Snapshots::finish_receiving`] reports corruption.
     ///
     /// # Errors
-    /// The storage's own, when it writes.
+    /// The write fails.
     pub fn receive(&mut self, receiving: &mut IncomingSnapshot<S::File>, piece: &[u8]) -> io::Result<()> {
         self.storage.write_at(&receiving.file, receiving.written, &[IoSlice::new(piece)])?;
         self.read_written(receiving, receiving.written + piece.len() as u64);
         Ok(())
     }
 
-    /// So many bytes of it are written down: reads on. What is found wrong by that is told when all is across.
+    /// Notes that the file has `written` bytes, and loads more blocks. An error marks the snapshot as refused.
     pub(in crate::shell) fn read_written(&mut self, receiving: &mut IncomingSnapshot<S::File>, written: u64) {
         receiving.written = written;
         match self.read_on(receiving) {
@@ -89,19 +91,19 @@ impl<S: Storage> Snapshots<S> {
         }
     }
 
-    /// What was received so far is given up, if there is anything.
+    /// Removes the partly received file, if there is one.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn give_up_receiving(&mut self) -> io::Result<()> {
         let name = received_name();
         if self.storage.list()?.contains(&name) { self.storage.remove(&name) } else { Ok(()) }
     }
 
-    /// Checks what was received from the first to the last byte and keeps it.
+    /// Verifies the received file, gives it its final name, and returns its content.
     ///
     /// # Errors
-    /// The storage's own, or that what was read is no whole snapshot.
+    /// The storage fails, or the snapshot is corrupt.
     pub fn finish_receiving(
         &mut self,
         mut receiving: IncomingSnapshot<S::File>,
@@ -114,7 +116,7 @@ impl<S: Storage> Snapshots<S> {
         }
     }
 
-    /// Goes on with that for a moment. Gives what is kept, at the end.
+    /// One step of [`Snapshots::finish_receiving`]. The last step returns the content.
     pub(crate) fn finish_a_piece(
         &mut self,
         receiving: &mut IncomingSnapshot<S::File>,
@@ -148,7 +150,7 @@ impl<S: Storage> Snapshots<S> {
         }
     }
 
-    /// Reads what is there, but no more than a few pieces. True at the end of what is there.
+    /// Loads about [`READ_AT_ONCE`] bytes. Returns true if no written block is left.
     fn read_on(&mut self, receiving: &mut IncomingSnapshot<S::File>) -> io::Result<bool> {
         let IncomingSnapshot { file, written, stage: Stage::Loading(loading), .. } = receiving else { return Ok(true) };
         let loading = match loading {
@@ -165,7 +167,7 @@ impl<S: Storage> Snapshots<S> {
         Ok(false)
     }
 
-    /// All of it was read: what the cache holds is whole, now comes what the disk holds.
+    /// Syncs the file, and begins to verify it from the device. Loading has read only the page cache.
     fn begin_check(&mut self, receiving: &mut IncomingSnapshot<S::File>) -> io::Result<()> {
         let Stage::Loading(Some(loading)) = std::mem::replace(&mut receiving.stage, Stage::Over) else { return Ok(()) };
         let (meta, state) = loading.finish()?;

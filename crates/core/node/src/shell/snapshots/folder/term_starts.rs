@@ -1,5 +1,5 @@
-//! The file with the first entry of each term. A snapshot tells only its last entry, so a member sends these before it: the receiver
-//! can then see whether its own commits are of the same history. It may not know that check.
+//! The file with the first entry of each term. A snapshot names only its last entry, so a member sends this list before
+//! it. The receiver can then see whether its own commits are of the same history.
 //!
 //! Layout: term and index of each entry (8, 8), then CRC-32C of all before (4).
 
@@ -12,14 +12,14 @@ use raft::LogId;
 use super::Snapshots;
 
 pub(super) const FILE: &str = "term-starts";
-/// Far more than a member writes.
+/// The limit for reading the file. Valid files are far smaller.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
 impl<S: Storage> Snapshots<S> {
     /// Replaces the file durably.
     ///
     /// # Errors
-    /// The storage's own. The file before stays then.
+    /// The storage fails. The previous file stays then.
     pub fn save_term_starts(&mut self, starts: &[LogId]) -> io::Result<()> {
         let mut writer = Writer::default();
         starts.iter().for_each(|start| writer.log_id(*start));

@@ -1,4 +1,4 @@
-//! Snapshots over a folder in memory: kept if they are whole, two at a time unless the disk is full.
+//! Tests of saving, loading, receiving and retaining snapshots, on storage in memory.
 
 use log::Operation;
 use log::memory::{MemoryFile, MemoryStorage, MisdirectedWrite};
@@ -29,7 +29,7 @@ fn state(rows: u32) -> State {
     state
 }
 
-fn order(index: u64, rows: u32) -> SnapshotRequest {
+fn request(index: u64, rows: u32) -> SnapshotRequest {
     SnapshotRequest { meta: meta(index), state: state(rows), alone: false }
 }
 
@@ -37,7 +37,7 @@ fn order(index: u64, rows: u32) -> SnapshotRequest {
 fn the_newest_snapshot_comes_back_and_older_ones_go() {
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     for index in [10, 20, 30] {
-        snapshots.save(&order(index, 100)).expect("saves");
+        snapshots.save(&request(index, 100)).expect("saves");
     }
     let (found, problems) = snapshots.newest().expect("reads");
     let (found_meta, found_state) = found.expect("there is one");
@@ -50,34 +50,34 @@ fn the_newest_snapshot_comes_back_and_older_ones_go() {
 fn a_snapshot_is_written_over_the_one_that_is_not_needed_any_more() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    // Each is shorter than what it is written over, of which nothing may stay.
+    // Each snapshot is shorter than the spare that it overwrites, so the file must be truncated.
     for (index, rows) in [(10, 400), (20, 300), (30, 200), (40, 100)] {
-        snapshots.save(&order(index, rows)).expect("saves");
+        snapshots.save(&request(index, rows)).expect("saves");
     }
     let kept = [name_of(Index(30)), name_of(Index(40))];
     assert_eq!(storage.names(), [&kept[..], &[SPARE.into()]].concat());
     let (found, problems) = snapshots.newest().expect("reads");
     assert_eq!(found.map(|(meta, state)| (meta, state.hash())), Some((meta(40), state(100).hash())), "{problems:?}");
-    snapshots.save(&SnapshotRequest { alone: true, ..order(50, 10) }).expect("saves");
+    snapshots.save(&SnapshotRequest { alone: true, ..request(50, 10) }).expect("saves");
     assert_eq!(storage.names(), [name_of(Index(50))], "nothing else takes room on a full disk");
 }
 
 #[test]
-fn what_the_disk_lost_does_not_leave_the_snapshot_that_stood_there() {
+fn a_lost_write_does_not_revive_the_overwritten_snapshot() {
     for seed in 0..50 {
         let storage = MemoryStorage::default();
         let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
         for (index, rows) in [(10, 10), (20, 20), (30, 30)] {
-            snapshots.save(&order(index, rows)).expect("saves");
+            snapshots.save(&request(index, rows)).expect("saves");
         }
         storage.misdirect_next(MisdirectedWrite { suffix: ".unfinished", from: 0, lands: None, late: false, seed });
-        let refused = snapshots.save(&order(40, 40)).expect_err("a write was lost");
+        let refused = snapshots.save(&request(40, 40)).expect_err("a write was lost");
         assert_eq!(found(&storage), (Some(Index(30)), 0), "seed {seed}: {refused}");
     }
 }
 
 #[test]
-fn where_a_sync_takes_long_the_next_one_is_of_more() {
+fn a_slow_sync_makes_the_next_one_larger() {
     let mut state = State::new(&specs());
     for row in 0..2000_u32 {
         let mut transaction = state.begin(1);
@@ -85,13 +85,13 @@ fn where_a_sync_takes_long_the_next_one_is_of_more() {
         transaction.finish();
     }
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    let order = SnapshotRequest { meta: meta(10), state, alone: false };
-    let mut saving = snapshots.begin_saving(&order).expect("begins");
+    let request = SnapshotRequest { meta: meta(10), state, alone: false };
+    let mut saving = snapshots.begin_saving(&request).expect("begins");
     let mut next_sync = |milliseconds| {
         saving.took(Duration::from_millis(milliseconds));
         let before = synced_bytes(&saving);
         while synced_bytes(&saving) == before {
-            assert!(snapshots.save_on(&mut saving).expect("saves"), "there is more");
+            assert!(snapshots.save_step(&mut saving).expect("saves"), "there is more");
         }
         synced_bytes(&saving) - before
     };
@@ -114,23 +114,23 @@ fn synced_bytes(saving: &Saving<MemoryFile>) -> u64 {
 fn nothing_is_written_over_a_snapshot_that_is_being_sent() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.save(&order(10, 100)).expect("saves");
+    snapshots.save(&request(10, 100)).expect("saves");
     let sent = snapshots.newest_file().expect("reads").expect("there is one");
     let whole = snapshots.read(&sent, 0, usize::MAX).expect("reads");
     for index in [20, 30, 40, 50] {
-        snapshots.save(&order(index, 200)).expect("saves");
+        snapshots.save(&request(index, 200)).expect("saves");
         assert!(snapshots.read(&sent, 0, usize::MAX).expect("reads") == whole, "changed by the snapshot of {index}");
     }
     drop(sent);
-    snapshots.save(&order(60, 200)).expect("saves");
+    snapshots.save(&request(60, 200)).expect("saves");
     assert!(storage.names().contains(&SPARE.into()));
 }
 
 #[test]
 fn a_damaged_snapshot_is_passed_over_with_its_name() {
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    snapshots.save(&order(10, 10)).expect("saves");
-    snapshots.save(&order(20, 20)).expect("saves");
+    snapshots.save(&request(10, 10)).expect("saves");
+    snapshots.save(&request(20, 20)).expect("saves");
     let name = name_of(Index(20));
     let file = snapshots.storage.open(&name).expect("opens");
     let length = snapshots.storage.length(&file).expect("has a length");
@@ -151,12 +151,12 @@ fn two() -> MemoryStorage {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     for index in [10, 20] {
-        snapshots.save(&order(index, 10)).expect("saves");
+        snapshots.save(&request(index, 10)).expect("saves");
     }
     storage
 }
 
-/// What a start finds there, and how many problems it tells.
+/// The index of the snapshot that a start loads, and the number of files that it skips.
 fn found(storage: &MemoryStorage) -> (Option<Index>, usize) {
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     let (found, problems) = snapshots.newest().expect("reads");
@@ -194,7 +194,7 @@ fn a_snapshot_that_cannot_be_read_goes_once_a_newer_one_is_kept() {
     storage.make_unreadable(&name_of(Index(20)), 100..200);
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.newest().expect("reads");
-    snapshots.save(&order(30, 10)).expect("saves");
+    snapshots.save(&request(30, 10)).expect("saves");
     assert_eq!(storage.names(), [10, 30].map(|index| name_of(Index(index))));
 }
 
@@ -221,7 +221,7 @@ fn of_damaged_snapshots_none_goes_before_another_one_is_kept() {
     let aside = [10, 20].map(|index| format!("{}{DAMAGED}", name_of(Index(index))));
     assert_eq!(storage.names(), aside);
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.save(&order(30, 10)).expect("saves");
+    snapshots.save(&request(30, 10)).expect("saves");
     assert_eq!(storage.names(), [aside[1].clone(), name_of(Index(30))]);
 }
 
@@ -230,14 +230,15 @@ fn a_state_whose_rows_changed_in_memory_is_no_snapshot() {
     let storage = two();
     let names = storage.names();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    let mut order = order(30, 10);
-    assert!(order.state.damage(TABLE, &3_u32.to_be_bytes(), 7, state::Damage::Decay), "there is such a row");
-    let refused = snapshots.save(&order).expect_err("no start could read it");
-    assert!(crate::shell::snapshots::file::is_decay(&refused), "{refused}");
+    let mut request = request(30, 10);
+    assert!(request.state.damage(TABLE, &3_u32.to_be_bytes(), 7, state::Damage::Decay), "there is such a row");
+    let refused = snapshots.save(&request).expect_err("no start could read it");
+    assert!(crate::shell::snapshots::file::is_memory_corruption(&refused), "{refused}");
     assert_eq!(storage.names(), names, "those before it stay");
 }
 
-/// What a start found may be in the system's cache alone: on its word the log is let go, so it must outlive a loss of power.
+/// The snapshot that a start loads may be only in the page cache. It must become durable, because the log is purged up
+/// to it.
 #[test]
 fn what_a_start_found_is_there_after_a_loss_of_power_wherever_the_process_before_it_died() {
     // The second time the snapshot is written over an old one.
@@ -251,10 +252,10 @@ fn die_while_saving_behind(before: &[u64]) {
         let folder = MemoryStorage::default();
         let mut snapshots = Snapshots::open(folder.clone(), specs()).expect("opens");
         for &index in before {
-            snapshots.save(&order(index, 10)).expect("saves");
+            snapshots.save(&request(index, 10)).expect("saves");
         }
         folder.halt_after(operations);
-        let saved = snapshots.save(&order(40, 20));
+        let saved = snapshots.save(&request(40, 20));
         for seed in 0..20 {
             let mut after = Snapshots::open(folder.fork().crash(seed), specs()).expect("opens");
             for name in after.names().expect("lists") {
@@ -281,7 +282,7 @@ fn die_while_saving_behind(before: &[u64]) {
 #[test]
 fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    sender.save(&order(10, 1000)).expect("saves");
+    sender.save(&request(10, 1000)).expect("saves");
     let file = sender.newest_file().expect("reads").expect("there is one");
     for cut in [0, 1] {
         let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
@@ -300,8 +301,8 @@ fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
     }
 }
 
-/// Hands the pieces of the newest snapshot over, each after `before`, until it is across or refused. Gives what is received
-/// and how many pieces that took.
+/// Transfers the newest snapshot until it is complete or refused, and calls `before` for each piece. Returns the
+/// incoming snapshot, the file's length, and the number of pieces.
 fn carry(
     sender: &mut Snapshots<MemoryStorage>,
     receiver: &mut Snapshots<MemoryStorage>,
@@ -323,7 +324,7 @@ fn carry(
 
 #[test]
 fn a_long_block_is_not_read_before_all_of_it_is_there() {
-    let mut long = order(10, 0);
+    let mut long = request(10, 0);
     let mut transaction = long.state.begin(1);
     transaction.put(TABLE, b"key", &vec![1; 100_000], LeaseId::NONE);
     transaction.finish();
@@ -343,7 +344,7 @@ fn a_long_block_is_not_read_before_all_of_it_is_there() {
 #[test]
 fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    sender.save(&order(10, 10_000)).expect("saves");
+    sender.save(&request(10, 10_000)).expect("saves");
     for every in [1, 3, 10] {
         let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
         let (target, length, _) = carry(&mut sender, &mut receiver, |number, target, _| {
@@ -357,9 +358,9 @@ fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
 }
 
 #[test]
-fn what_is_no_snapshot_is_refused_before_all_of_it_is_across() {
+fn a_corrupt_snapshot_is_refused_before_its_transfer_ends() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    sender.save(&order(10, 10_000)).expect("saves");
+    sender.save(&request(10, 10_000)).expect("saves");
     let whole = sender.newest_file().expect("reads").expect("there is one").length.div_ceil(1000);
     let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     let (target, length, pieces) = carry(&mut sender, &mut receiver, |number, _, piece| {
@@ -376,7 +377,7 @@ fn what_is_no_snapshot_is_refused_before_all_of_it_is_across() {
 #[test]
 fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    sender.save(&order(10, 10_000)).expect("saves");
+    sender.save(&request(10, 10_000)).expect("saves");
     let storage = MemoryStorage::default();
     let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
     storage.misdirect_next(MisdirectedWrite { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
@@ -390,7 +391,7 @@ fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
 #[test]
 fn what_a_peer_sends_is_not_kept_once_a_sync_of_it_has_failed() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    sender.save(&order(10, 10_000)).expect("saves");
+    sender.save(&request(10, 10_000)).expect("saves");
     let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     let (mut target, length, pieces) = carry(&mut sender, &mut receiver, |number, target, _| {
         if number == 5 {
@@ -412,11 +413,11 @@ fn used(storage: &MemoryStorage) -> u64 {
 fn a_snapshot_that_finds_no_room_takes_none_and_leaves_those_before_it() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.save(&order(10, 1000)).expect("saves");
-    snapshots.save(&order(20, 1000)).expect("saves");
+    snapshots.save(&request(10, 1000)).expect("saves");
+    snapshots.save(&request(20, 1000)).expect("saves");
     let before = (storage.names(), used(&storage));
     storage.set_capacity(Some(before.1 + 100));
-    let refused = snapshots.save(&order(30, 1000)).expect_err("there is no room");
+    let refused = snapshots.save(&request(30, 1000)).expect_err("there is no room");
     assert!(log::is_full(&refused), "{refused}");
     assert_eq!((storage.names(), used(&storage)), before);
 }
@@ -426,13 +427,13 @@ fn the_older_snapshot_makes_room_if_it_must_and_the_newer_one_is_whole() {
     for damaged in [false, true] {
         let storage = MemoryStorage::default();
         let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-        snapshots.save(&order(10, 1000)).expect("saves");
-        snapshots.save(&order(20, 1000)).expect("saves");
+        snapshots.save(&request(10, 1000)).expect("saves");
+        snapshots.save(&request(20, 1000)).expect("saves");
         storage.set_capacity(Some(used(&storage) + 100));
         if damaged {
             storage.edit(&name_of(Index(20)), |bytes| bytes[500] ^= 1);
         }
-        let saved = snapshots.save(&SnapshotRequest { alone: true, ..order(30, 1000) });
+        let saved = snapshots.save(&SnapshotRequest { alone: true, ..request(30, 1000) });
         assert_eq!(saved.is_ok(), !damaged, "{saved:?}");
         let left: Vec<u64> = if damaged { vec![10, 20] } else { vec![30] };
         assert_eq!(storage.names(), left.into_iter().map(|index| name_of(Index(index))).collect::<Vec<_>>());
@@ -443,11 +444,11 @@ fn the_older_snapshot_makes_room_if_it_must_and_the_newer_one_is_whole() {
 fn on_a_full_disk_one_snapshot_stays_and_on_one_with_room_two() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.save(&order(10, 10)).expect("saves");
-    snapshots.save(&order(20, 10)).expect("saves");
-    snapshots.save(&SnapshotRequest { alone: true, ..order(30, 10) }).expect("saves");
+    snapshots.save(&request(10, 10)).expect("saves");
+    snapshots.save(&request(20, 10)).expect("saves");
+    snapshots.save(&SnapshotRequest { alone: true, ..request(30, 10) }).expect("saves");
     assert_eq!(storage.names(), [name_of(Index(30))]);
-    snapshots.save(&order(40, 10)).expect("saves");
+    snapshots.save(&request(40, 10)).expect("saves");
     assert_eq!(storage.names(), [30, 40].map(|index| name_of(Index(index))));
 }
 
@@ -456,7 +457,7 @@ fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     for index in [10, 20, 30] {
-        snapshots.save(&order(index, 100)).expect("saves");
+        snapshots.save(&request(index, 100)).expect("saves");
     }
     let file = snapshot_pieces(&meta(40), &state(1)).collect::<Vec<_>>().concat();
     let mut receiving = snapshots.begin_receiving().expect("begins");
@@ -470,9 +471,9 @@ fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
 fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.keep_diverged(&order(15, 7)).expect("saves");
-    snapshots.keep_diverged(&order(16, 8)).expect_err("there is one");
-    snapshots.save(&SnapshotRequest { alone: true, ..order(10, 3) }).expect("saves");
+    snapshots.keep_diverged(&request(15, 7)).expect("saves");
+    snapshots.keep_diverged(&request(16, 8)).expect_err("there is one");
+    snapshots.save(&SnapshotRequest { alone: true, ..request(10, 3) }).expect("saves");
     let mut snapshots = Snapshots::open(storage.crash(1), specs()).expect("opens");
     assert_eq!(snapshots.newest().expect("reads").0.map(|(meta, _)| meta), Some(meta(10)));
     assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(7).hash());
@@ -482,14 +483,14 @@ fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
 fn an_empty_file_stands_for_a_diverged_state_without_room_until_one_is_kept() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
-    snapshots.keep_diverged(&SnapshotRequest { alone: true, ..order(15, 7) }).expect_err("has no room");
+    snapshots.keep_diverged(&SnapshotRequest { alone: true, ..request(15, 7) }).expect_err("has no room");
     assert_eq!(storage.crash(1).content(DIVERGED_FILE), Some(Vec::new()));
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     storage.fail_next(Operation::Write, io::ErrorKind::StorageFull);
-    snapshots.keep_diverged(&order(15, 7)).expect_err("is full");
+    snapshots.keep_diverged(&request(15, 7)).expect_err("is full");
     assert_eq!(storage.names(), [DIVERGED_FILE]);
-    snapshots.keep_diverged(&order(16, 8)).expect("saves");
+    snapshots.keep_diverged(&request(16, 8)).expect("saves");
     assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(8).hash());
 }
 

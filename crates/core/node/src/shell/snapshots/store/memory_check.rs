@@ -1,26 +1,27 @@
-//! Detection of memory corruption. A row that changed in faulty memory is written into the next snapshot with checksums that
-//! fit, and shows only when all rows are hashed: as every snapshot is before it counts, and as a start would. It may not know what
-//! a member does without a state.
+//! Detection of memory corruption.
+//!
+//! A row that faulty RAM has changed goes into the next snapshot with valid checksums. Only the hash of all rows
+//! reveals it, when the snapshot is verified.
 
 use std::io;
 
 use tracing::warn;
 
 use super::Store;
-use crate::shell::snapshots::file::is_decay;
+use crate::shell::snapshots::file::is_memory_corruption;
 use member::{Event, SnapshotRequest};
 
 impl Store {
-    /// A snapshot could not be kept. If that is because the rows in memory are not those that were once put there, the member is
-    /// told, and given its last snapshot, on which it replays its log. Waits for the disk.
-    pub(super) fn check_memory(&self, order: &SnapshotRequest, problem: &io::Error) {
-        // What changed only on its way into the file is written again.
-        if !is_decay(problem) || order.state.recompute_hash() == order.state.hash() {
+    /// Handles a failed snapshot. If the rows in memory are corrupt, the member gets its last snapshot, and replays its
+    /// log on that. This call blocks on the disk.
+    pub(super) fn check_memory(&self, request: &SnapshotRequest, problem: &io::Error) {
+        // If the rows in memory are intact, the next snapshot just writes them again.
+        if !is_memory_corruption(problem) || request.state.recompute_hash() == request.state.hash() {
             return;
         }
         warn!("memory error: data changed in RAM: {problem}. Test this machine's memory");
         self.shared.inbox.post(Event::Decayed);
-        match self.with_snapshots(|snapshots| snapshots.last_known(&order.meta.membership)) {
+        match self.with_snapshots(|snapshots| snapshots.last_known(&request.meta.membership)) {
             Ok((meta, state)) => self.shared.inbox.post(Event::SnapshotReceived { meta, state: Box::new(state) }),
             Err(problem) => warn!("cannot read the state back from the disk: {problem}"),
         }

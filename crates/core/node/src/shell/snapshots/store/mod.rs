@@ -1,10 +1,6 @@
-//! Snapshot transfer: from this member's state into a file, from a file to a peer, from a peer into a file. It may not know when
-//! that is due, or what becomes of it.
+//! The snapshots of a running member: saves and receives them in the background, and posts the results to the inbox.
 //!
-//! A snapshot travels on a connection of its own, so that it delays neither heartbeats nor entries, a piece at a time, at
-//! most as fast as `limits.transfer_bytes_per_second`. After the greeting come its length and its mark (8 and 8,
-//! little-endian); the receiver answers with what it has of this very file already (8), and gets the rest. It answers 1 when
-//! it has checked and kept the whole. A connection that breaks is made anew, and the way goes on where it ended.
+//! The head of `shell::snapshots` describes the transfer protocol.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -37,26 +33,26 @@ mod tests;
 
 pub(in crate::shell) const PIECE_BYTES: usize = 256 * 1024;
 pub(in crate::shell) const KEPT: u8 = 1;
-/// A piece must get on within this time, or the other side is taken for gone.
+/// Timeout for sending or receiving one piece.
 pub(in crate::shell) const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A rest in the writing or reading of a snapshot lasts no longer: a disk that hangs is not made to wait as well.
-const REST_MAX: Duration = Duration::from_millis(20);
-/// How often the member hears how far a way is.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+/// Maximum pause between two steps of writing or verifying, so that a stalled step does not cause a long pause too.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// The interval of a transfer's progress reports to the member.
+const REPORT_EVERY: Duration = Duration::from_secs(1);
 
-/// The beginning of a file that is received. Only whoever just writes or reads it holds its lock.
+/// A partly received file. Its lock is held for one step at a time.
 type Received = PartialSnapshot<Arc<Mutex<IncomingSnapshot<<Folder as Storage>::File>>>>;
 
-/// The member's snapshots, for whoever has to do with them; only one at a time.
+/// Shared access to the snapshot folder. Long work locks the folder for one step at a time.
 #[derive(Clone)]
 pub(in crate::shell) struct Store {
     snapshots: Arc<Mutex<Snapshots<Folder>>>,
-    /// What came of a snapshot whose connection broke. Held while one is received: one at a time.
+    /// The file of an interrupted transfer. The receiver holds this lock throughout, so only one transfer runs at a
+    /// time.
     received: Arc<tokio::sync::Mutex<Option<Received>>>,
     /// The thread that writes a snapshot, or wrote the last one.
     saving: Arc<Mutex<Option<JoinHandle<()>>>>,
-    /// Which one was read again lately because it did not get across.
-    believed: LastRecheck,
+    last_recheck: LastRecheck,
     shared: Arc<Shared>,
 }
 
@@ -65,19 +61,19 @@ impl Store {
         let snapshots = Arc::new(Mutex::new(snapshots));
         let received = Arc::default();
         let saving = Arc::default();
-        Store { snapshots, received, saving, believed: Arc::default(), shared }
+        Store { snapshots, received, saving, last_recheck: Arc::default(), shared }
     }
 
-    /// Writes a state into a file, on a thread that stands back behind all others, and reports.
-    pub(in crate::shell) fn save(self, order: SnapshotRequest) {
+    /// Saves a snapshot on a thread of low priority, and posts the result.
+    pub(in crate::shell) fn save(self, request: SnapshotRequest) {
         let shared = self.shared.clone();
         let saving = self.saving.clone();
         let work = move || {
             lower_priority();
-            self.shared.inbox.post(match self.save_all(&order) {
-                Ok(()) => Event::SnapshotWritten { meta: order.meta },
+            self.shared.inbox.post(match self.save_all(&request) {
+                Ok(()) => Event::SnapshotWritten { meta: request.meta },
                 Err(problem) => {
-                    self.check_memory(&order, &problem);
+                    self.check_memory(&request, &problem);
                     Event::SnapshotFailed { why: problem.to_string() }
                 }
             });
@@ -85,7 +81,7 @@ impl Store {
         match spawn("snapshot", work) {
             Ok(thread) => *saving.lock().expect("no holder of the thread panics") = Some(thread),
             Err(problem) => {
-                shared.inbox.post(Event::SnapshotFailed { why: format!("cannot start a thread: {problem}") })
+                shared.inbox.post(Event::SnapshotFailed { why: format!("cannot start a thread: {problem}") });
             }
         }
     }
@@ -97,40 +93,39 @@ impl Store {
     }
 
     /// Sets a diverged state aside. The snapshot that replaces it waits for the folder meanwhile.
-    pub(in crate::shell) async fn keep_diverged(self, order: SnapshotRequest) {
-        if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&order)).await {
+    pub(in crate::shell) async fn keep_diverged(self, request: SnapshotRequest) {
+        if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&request)).await {
             warn!("cannot keep the diverged state: {problem}");
         }
     }
 
-    /// The thread that writes a snapshot, for whoever stops the member: the one before may have been damaged, and then this
-    /// one is all there is on the disk.
+    /// Takes the writer's thread, which the stop must join. If the previous snapshot is damaged, the new one is the
+    /// only copy of the state on disk.
     pub(in crate::shell) fn close(&self) -> Option<JoinHandle<()>> {
         self.saving.lock().expect("no holder of the thread panics").take()
     }
 
-    /// A moment at a time, so that whoever else needs the folder meanwhile does not wait for the whole; and after each a rest
-    /// as long as the moment was. The disk is the log's as well, and what both have waiting for it at once delays who asked
-    /// for a write.
-    fn save_all(&self, order: &SnapshotRequest) -> io::Result<()> {
-        // On a full disk what came of a snapshot whose connection broke is in the way of this one: it begins anew.
-        if order.alone
+    /// Saves a snapshot in short steps, so that other users of the folder do not wait long. After each step it pauses
+    /// for as long as the step took. The log shares the disk, and queued I/O would delay clients' writes.
+    fn save_all(&self, request: &SnapshotRequest) -> io::Result<()> {
+        // On a full disk, this snapshot needs the space of an interrupted transfer. That transfer starts over.
+        if request.alone
             && let Ok(mut received) = self.received.try_lock()
         {
             *received = None;
             self.with_snapshots(Snapshots::give_up_receiving)?;
         }
-        let ordered = Instant::now();
-        let mut saving = self.with_snapshots(|snapshots| snapshots.begin_saving(order))?;
+        let started = Instant::now();
+        let mut saving = self.with_snapshots(|snapshots| snapshots.begin_saving(request))?;
         loop {
             let began = Instant::now();
-            if !self.with_snapshots(|snapshots| snapshots.save_on(&mut saving))? {
-                self.shared.timings.snapshots.note(ordered.elapsed());
+            if !self.with_snapshots(|snapshots| snapshots.save_step(&mut saving))? {
+                self.shared.timings.snapshots.note(started.elapsed());
                 return Ok(());
             }
             let took = began.elapsed();
             saving.took(took);
-            std::thread::sleep(took.min(REST_MAX));
+            std::thread::sleep(took.min(PAUSE_MAX));
         }
     }
 
@@ -153,13 +148,13 @@ impl Store {
         stream.write_u64_le(partial.at()).await?;
         stream.flush().await?;
         match partial.at() {
-            0 => self.tell(from, false, SnapshotTransferStep::Began { total: length }),
-            at => self.tell(from, false, SnapshotTransferStep::Resumed { at, total: length }),
+            0 => self.report(from, false, SnapshotTransferStep::Began { total: length }),
+            at => self.report(from, false, SnapshotTransferStep::Resumed { at, total: length }),
         }
         if let Err(problem) = self.receive_rest(from, stream, &mut partial).await {
-            self.tell(from, false, SnapshotTransferStep::Broke { at: partial.at(), why: problem.to_string() });
+            self.report(from, false, SnapshotTransferStep::Broke { at: partial.at(), why: problem.to_string() });
             if log::is_full(&problem) {
-                // It begins anew when there is room; what is there of it would only stand in the way of that.
+                // Remove the partial file to free space. The transfer starts over later.
                 self.with(Snapshots::give_up_receiving).await?;
             } else {
                 let file = partial.file().clone();
@@ -172,13 +167,13 @@ impl Store {
         self.check_no_conflict()?;
         let kept = self.finish_receiving(partial).await;
         if let Err(problem) = &kept {
-            self.tell(from, false, SnapshotTransferStep::Failed { why: problem.to_string() });
+            self.report(from, false, SnapshotTransferStep::Failed { why: problem.to_string() });
             if log::is_full(problem) {
                 self.with(Snapshots::give_up_receiving).await?;
             }
         }
         let (meta, state) = kept?;
-        self.tell(from, false, SnapshotTransferStep::Done);
+        self.report(from, false, SnapshotTransferStep::Done);
         crash_site("transfer.receive.before-telling");
         self.shared.inbox.post(Event::SnapshotReceived { meta, state: Box::new(state) });
         counted.succeeded();
@@ -186,7 +181,8 @@ impl Store {
         stream.flush().await
     }
 
-    /// The next start would use a received snapshot, in place of the commits that its sender lacks.
+    /// Refuses snapshots while the leader lacks commits of this member. The next start would load the snapshot, and
+    /// lose those commits.
     fn check_no_conflict(&self) -> io::Result<()> {
         match self.shared.status.borrow().loss {
             Some(conflict @ DataLoss::Overwritten { .. }) => Err(io::Error::other(conflict.to_string())),
@@ -197,22 +193,22 @@ impl Store {
     async fn receive_rest(&self, from: NodeId, stream: &mut MaybeTls, partial: &mut Received) -> io::Result<()> {
         let target = partial.file().clone();
         let file = locked(&target).file().try_clone()?;
-        let mut intake = ReceiveWriter::new(target, file.into(), partial.at());
-        let came = self.receive_pieces(from, stream, partial, &mut intake).await;
-        intake.end().await;
-        came
+        let mut writer = ReceiveWriter::new(target, file.into(), partial.at());
+        let result = self.receive_pieces(from, stream, partial, &mut writer).await;
+        writer.end().await;
+        result
     }
 
-    /// Each piece is taken from the connection while the one before is written down and a state is made of those before that.
-    /// One that is no part of a snapshot is among the last.
+    /// Runs three stages in parallel: it receives a piece, writes the previous one, and loads earlier ones into a
+    /// state. It ends early at a corrupt block.
     async fn receive_pieces(
         &self,
         from: NodeId,
         stream: &mut MaybeTls,
         partial: &mut Received,
-        intake: &mut ReceiveWriter,
+        writer: &mut ReceiveWriter,
     ) -> io::Result<()> {
-        let mut told = Instant::now();
+        let mut reported_at = Instant::now();
         let mut piece = next_piece(stream, Vec::new(), partial.left()).await?;
         let mut spare = Vec::new();
         let mut refused = false;
@@ -220,19 +216,19 @@ impl Store {
             let at = partial.at();
             let count = piece.len() as u64;
             let next = next_piece(stream, std::mem::take(&mut spare), partial.left() - count);
-            let (written, read, next) = tokio::join!(intake.write(piece, at), self.read_received(partial), next);
+            let (written, read, next) = tokio::join!(writer.write(piece, at), self.read_received(partial), next);
             spare = written?;
             refused = read?;
             partial.received(count);
-            intake.written(partial.at()).await;
-            self.tell_now_and_then(from, false, partial.at(), &mut told);
+            writer.written(partial.at()).await;
+            self.report_progress(from, false, partial.at(), &mut reported_at);
             piece = next?;
         }
         self.read_received(partial).await?;
         Ok(())
     }
 
-    /// Reads on in what is written down. True if that is no part of a snapshot.
+    /// Loads more of the written bytes into the state. Returns true if the snapshot is refused.
     async fn read_received(&self, partial: &Received) -> io::Result<bool> {
         let file = partial.file().clone();
         let written = partial.at();
@@ -244,7 +240,7 @@ impl Store {
         .await
     }
 
-    /// A moment at a time, like the writing of one's own.
+    /// Verifies and installs the received file. The folder is locked for one step at a time.
     async fn finish_receiving(&self, partial: Received) -> io::Result<(SnapshotMeta, State)> {
         let store = self.clone();
         let work = move || {
@@ -261,18 +257,18 @@ impl Store {
         spawn_blocking(work).await.map_err(io::Error::other)?
     }
 
-    pub(in crate::shell) fn tell_now_and_then(&self, peer: NodeId, sending: bool, at: u64, told: &mut Instant) {
-        if told.elapsed() >= TELL_EVERY {
-            *told = Instant::now();
-            self.tell(peer, sending, SnapshotTransferStep::At(at));
+    pub(in crate::shell) fn report_progress(&self, peer: NodeId, sending: bool, at: u64, reported_at: &mut Instant) {
+        if reported_at.elapsed() >= REPORT_EVERY {
+            *reported_at = Instant::now();
+            self.report(peer, sending, SnapshotTransferStep::At(at));
         }
     }
 
-    pub(in crate::shell) fn tell(&self, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
+    pub(in crate::shell) fn report(&self, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
         self.shared.inbox.post(Event::SnapshotTransfer { peer, sending, step });
     }
 
-    /// Does something with the snapshots, on a thread that may wait for the disk.
+    /// Runs `work` under the folder's lock. The calling thread must be allowed to block.
     fn with_snapshots<T>(&self, work: impl FnOnce(&mut Snapshots<Folder>) -> io::Result<T>) -> io::Result<T> {
         work(&mut self.snapshots.lock().expect("no holder of the snapshots panics"))
     }
@@ -286,7 +282,7 @@ impl Store {
     }
 }
 
-/// The next piece from a connection, with so many bytes still to come; empty if there are none.
+/// Reads the next piece, of at most `left` bytes. It is empty if `left` is 0.
 async fn next_piece(stream: &mut MaybeTls, mut piece: Vec<u8>, left: u64) -> io::Result<Vec<u8>> {
     piece.resize(usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES), 0);
     let mut count = 0;
@@ -294,7 +290,7 @@ async fn next_piece(stream: &mut MaybeTls, mut piece: Vec<u8>, left: u64) -> io:
         match within(PIECE_TIMEOUT, stream.read(&mut piece[count..])).await {
             Ok(0) if count == 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
             Err(problem) if count == 0 => return Err(problem),
-            // What came is kept; what ended the connection shows again at the next read.
+            // Return the partial piece. The next read sees the end of the connection again.
             Ok(0) | Err(_) => break,
             Ok(more) => count += more,
         }

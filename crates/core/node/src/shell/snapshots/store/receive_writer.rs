@@ -1,5 +1,6 @@
-//! Writer of an incoming snapshot: writes and syncs each piece, while a state is built from the earlier ones. So the disk works
-//! beside the processor, and never has so much waiting for it that the log does. It may not know what is in the file.
+//! Writes and syncs an incoming snapshot, while a state is built from its earlier pieces.
+//!
+//! So disk and CPU work in parallel. Frequent syncs bound the dirty data, which would otherwise delay the log's syncs.
 
 use std::fs::File;
 use std::io;
@@ -12,7 +13,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::locked;
 use crate::shell::snapshots::folder::IncomingSnapshot;
 
-/// Bytes after which what came is synced. More than of a snapshot of one's own: whoever lacks one has little else to do.
+/// Bytes between two syncs. This is more than for a local snapshot, because a member that needs a snapshot writes
+/// little log.
 const SYNC_EVERY: u64 = 4 << 20;
 
 type Target = Arc<Mutex<IncomingSnapshot<<Folder as Storage>::File>>>;
@@ -21,18 +23,18 @@ type Target = Arc<Mutex<IncomingSnapshot<<Folder as Storage>::File>>>;
 pub(super) struct ReceiveWriter {
     target: Target,
     file: Arc<File>,
-    /// How many bytes were written when the last sync began.
+    /// The file's length in bytes when the last sync began.
     begun_at: u64,
     sync: Option<JoinHandle<()>>,
 }
 
 impl ReceiveWriter {
-    /// Goes on with a file of which so much is there; the next sync takes along what of that is not durable yet.
+    /// Continues a file of `begun_at` bytes. The next sync covers those bytes too.
     pub(super) fn new(target: Target, file: File, begun_at: u64) -> ReceiveWriter {
         ReceiveWriter { target, file: Arc::new(file), begun_at, sync: None }
     }
 
-    /// Writes a piece at its place, and gives its memory back.
+    /// Writes a piece at offset `at`, and returns its buffer for reuse.
     pub(super) async fn write(&self, piece: Vec<u8>, at: u64) -> io::Result<Vec<u8>> {
         let file = self.file.clone();
         let work = move || {
@@ -43,7 +45,7 @@ impl ReceiveWriter {
         spawn_blocking(work).await.map_err(io::Error::other)?
     }
 
-    /// So many bytes are written. Waits for the sync before, if it is time for another one.
+    /// Notes that the file has `bytes` now. If a sync is due, it waits for the previous one and starts the next.
     pub(super) async fn written(&mut self, bytes: u64) {
         if bytes - self.begun_at < SYNC_EVERY {
             return;
@@ -55,14 +57,14 @@ impl ReceiveWriter {
         self.sync = Some(spawn_blocking(move || {
             crash_site("transfer.receive.before-early-sync");
             if let Err(problem) = file.sync_data() {
-                // What was written may be lost, and no later sync would say so.
+                // Written bytes may be lost, and a later sync would not report that.
                 locked(&target).refuse(problem);
             }
             crash_site("transfer.receive.after-early-sync");
         }));
     }
 
-    /// Waits for the sync that is under way: only then the file can be trusted to say what is wrong with it.
+    /// Waits for the running sync. Only afterwards does `target` show whether a sync has failed.
     pub(super) async fn end(&mut self) {
         if let Some(sync) = self.sync.take()
             && let Err(problem) = sync.await

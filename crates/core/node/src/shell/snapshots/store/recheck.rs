@@ -1,5 +1,7 @@
-//! Recheck of a snapshot whose transfer failed. What keeps a peer from taking it may be its own damage, and the scrub would come to
-//! it only in its own time, while it is sent again and again. It may not know why a way broke.
+//! Verification of a snapshot after a failed transfer.
+//!
+//! The peer may have refused the file because it is damaged. Without this check, the leader would resend it until the
+//! next scrub.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -7,19 +9,19 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use super::{REST_MAX, Store};
+use super::{PAUSE_MAX, Store};
 use crate::shell::snapshots::folder::Snapshots;
 use member::{Corruption, Event};
 
-/// A file that was found whole is not read again within this time: who cannot be reached says nothing about it.
+/// Minimum time between two checks of an intact file. Transfers also fail just because the peer is unreachable.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Which snapshot was read again last, and when, if it was whole.
+/// The name of the last snapshot that passed this check, and the time.
 pub(in crate::shell) type LastRecheck = Arc<Mutex<Option<(String, Instant)>>>;
 
 impl Store {
-    /// Reads the newest snapshot again, a moment at a time. One that is damaged or cannot be read is set aside, and the member
-    /// told. Waits for the disk.
+    /// Verifies the newest snapshot. A damaged or unreadable one is set aside and reported. This call blocks on the
+    /// disk.
     pub(in crate::shell) fn recheck_newest(&self) {
         if let Err(problem) = self.read_newest_again() {
             warn!("cannot check the snapshot that failed to transfer: {problem}");
@@ -27,15 +29,15 @@ impl Store {
     }
 
     fn read_newest_again(&self) -> io::Result<()> {
-        let mut believed = self.believed.lock().expect("no holder of the name panics");
+        let mut last_recheck = self.last_recheck.lock().expect("no holder of the name panics");
         let Some(name) = self.with_snapshots(Snapshots::names)?.pop() else { return Ok(()) };
-        if believed.as_ref().is_some_and(|(known, since)| *known == name && since.elapsed() < RECHECK_INTERVAL) {
+        if last_recheck.as_ref().is_some_and(|(known, since)| *known == name && since.elapsed() < RECHECK_INTERVAL) {
             return Ok(());
         }
-        *believed = None;
+        *last_recheck = None;
         match self.read_again(&name).or_else(|_| self.read_again(&name)) {
-            Ok(()) => *believed = Some((name, Instant::now())),
-            // What a newer one has taken the place of meanwhile is nobody's concern.
+            Ok(()) => *last_recheck = Some((name, Instant::now())),
+            // The error is ignored if a newer snapshot has replaced the file meanwhile.
             Err(problem) if self.with_snapshots(Snapshots::names)?.contains(&name) => {
                 self.set_aside(name, problem);
             }
@@ -44,19 +46,19 @@ impl Store {
         Ok(())
     }
 
-    /// Rests after each moment as long as it was, like whoever writes a snapshot.
+    /// Verifies a file. After each block it pauses for as long as the block took, to leave the disk to the log.
     fn read_again(&self, name: &str) -> io::Result<()> {
         let (file, mut checking) = self.with_snapshots(|snapshots| snapshots.begin_checking(name))?;
         loop {
             let began = Instant::now();
-            if !self.with_snapshots(|snapshots| snapshots.check_on(&file, &mut checking))? {
+            if !self.with_snapshots(|snapshots| snapshots.check_step(&file, &mut checking))? {
                 return Ok(());
             }
-            std::thread::sleep(began.elapsed().min(REST_MAX));
+            std::thread::sleep(began.elapsed().min(PAUSE_MAX));
         }
     }
 
-    /// Sets a snapshot aside that is of no use, and tells the member.
+    /// Sets an unusable snapshot aside, and reports it to the member.
     pub(in crate::shell) fn set_aside(&self, file: String, problem: io::Error) {
         let what = format!("{file}: {problem}");
         match self.with_snapshots(|snapshots| snapshots.set_aside(&file, problem)) {

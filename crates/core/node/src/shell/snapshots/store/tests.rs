@@ -1,4 +1,4 @@
-//! The member's snapshots in a folder, without a member around them.
+//! Tests of the store on a real folder, without a running member.
 
 use std::path::Path;
 
