@@ -26,6 +26,7 @@ mod dispatcher;
 mod guard;
 mod mailbox;
 mod notice;
+mod queue;
 mod registry;
 mod waking;
 
@@ -39,9 +40,10 @@ use tokio::task::JoinSet;
 
 use self::dispatcher::{Dispatcher, LargeRevision};
 pub use self::guard::Guards;
-pub use self::mailbox::{Delivery, Mailbox, Watched};
+pub use self::mailbox::{Mailbox, Watched};
 pub use self::notice::Notice;
-use self::registry::Capacity;
+use self::queue::Capacity;
+pub use self::queue::Delivery;
 pub use state::interest::Interest;
 
 /// The watches of all protocols. A running member drives it from a task, and the simulator calls [`Hub::dispatch`].

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use state::TableId;
 
-use super::mailbox::MailboxId;
+use super::queue::MailboxId;
 
 /// Returns the digest of a row's key.
 pub(super) type DigestOf = fn(TableId, &[u8]) -> u64;

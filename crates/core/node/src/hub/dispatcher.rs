@@ -8,7 +8,8 @@ use tokio::sync::watch;
 
 use super::guard::{Guards, Unguarded};
 use super::notice::Held;
-use super::registry::{Capacity, Due, Registry};
+use super::queue::Capacity;
+use super::registry::{Due, Registry};
 
 /// Maximum states in [`Dispatcher::bridge`], one for each compaction while the dispatcher lags. After more compactions,
 /// its watches are lost.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 
 use state::{Change, ChangeRef, Row, State, TableId};
 
-use super::Notice;
+use super::notice::Notice;
 
 /// The description of where a protocol stores its guards.
 #[derive(Clone, Copy)]

@@ -12,8 +12,8 @@ use state::{ChangeRef, Row, TableId};
 
 use super::digests::{DigestIndex, DigestOf};
 use super::guard::Unguarded;
-use super::mailbox::{Batch, MailboxId, Queue};
 use super::notice::{Held, Notice};
+use super::queue::{Batch, Capacity, MailboxId, Queue};
 use super::waking::ReaderWaker;
 
 /// A mailbox up to this size is never emptied to make room for others.
@@ -21,13 +21,6 @@ const SMALL_MAILBOX_BYTES: usize = 4096;
 
 /// See [`Mailbox::without_large_values`](super::Mailbox::without_large_values).
 const LARGE_VALUE_BYTES: usize = 256;
-
-/// The limits of one mailbox: see [`Hub::new`](super::Hub::new).
-#[derive(Clone, Copy)]
-pub(super) struct Capacity {
-    pub(super) changes: usize,
-    pub(super) bytes: usize,
-}
 
 /// The watches and mailboxes of one protocol.
 pub(super) struct Registry {
