@@ -79,56 +79,31 @@
 //!   that lies about its log can make the ensemble lose data.
 //! - Repeated proposals are the driver's business: an entry proposed twice is in the log twice.
 
-mod accessors;
-mod check;
-mod check_quorum;
-mod disk;
-mod drain;
-mod durable;
-mod effects;
-mod election;
-mod entries;
-mod events;
-mod evicted;
-mod fetch;
-mod follower;
-mod input;
-mod leader_transfer;
-mod log;
-mod membership;
-mod message;
-mod progress;
-mod proposals;
-mod quorum;
+mod interface;
 mod raft;
-mod read_index;
-mod reconfiguration;
-mod repair;
-mod replication;
-mod roles;
-mod runs;
-mod snapshots;
-mod spans;
-mod status;
+mod storage;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod timers;
 mod types;
+mod volatile;
 
-pub use accessors::LogPositions;
-pub use disk::{Inconsistent, Recovered};
-pub use effects::{Committed, Effects, Outgoing, RaftRefusal, Role, SoftState, TimerReset, Write};
-pub use entries::Entries;
-pub use events::{Cause, ElectionKind, RaftEvent, TallyEnd, TransferCause, Trigger};
-pub use evicted::Evicted;
-pub use fetch::{Fetch, Reader};
-pub use input::Input;
-pub use membership::{InvalidMembership, Learner, Membership};
-pub use message::{Envelope, Lane, Message, VoteRefusal};
+pub use interface::effects::{Committed, Effects, Outgoing, TimerReset, Write};
+pub use interface::effects::{Fetch, Reader};
+pub use interface::events::{Cause, ElectionKind, RaftEvent, TallyEnd, TransferCause, Trigger};
+pub use interface::events::{Role, SoftState};
+pub use interface::input::Input;
+pub use interface::refusal::RaftRefusal;
+pub use interface::status::LogPositions;
+pub use interface::status::{FlowStatus, LeaderStatus, PeerStatus, RaftStatus};
+pub use interface::timers::{TimerEvent, TimerSettings, Timers};
 pub use raft::Raft;
-pub use spans::{Span, Spans};
-pub use status::{FlowStatus, LeaderStatus, PeerStatus, RaftStatus};
-pub use timers::{TimerEvent, TimerSettings, Timers};
-pub use types::{Ballot, Body, Config, Entry, Index, LogId, NodeId, Payload, SnapshotMeta, Tag, Term, Ticket};
+pub use storage::disk::{Inconsistent, Recovered};
+pub use storage::evicted::Evicted;
+pub use types::basic::{Ballot, Body, Config, Entry, Index, LogId, Payload, SnapshotMeta, Tag, Term, Ticket};
+pub use types::entries::Entries;
+pub use types::membership::{InvalidMembership, Learner, Membership};
+pub use types::message::{Envelope, Lane, Message, VoteRefusal};
+pub use types::node_id::NodeId;
+pub use types::spans::{Span, Spans};

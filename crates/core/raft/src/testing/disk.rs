@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-use crate::disk::Recovered;
-use crate::effects::Write;
+use crate::interface::effects::Write;
 use crate::raft::Raft;
+use crate::storage::disk::Recovered;
 use crate::testing::SafetyProperty;
-use crate::types::{Index, Payload, Ticket};
+use crate::types::basic::{Index, Payload, Ticket};
 
 /// What is durable, and what is on its way.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -80,14 +80,26 @@ impl<P: Payload> Disk<P> {
         let ballot = future.ballot;
         let base = future.base.last;
         let last = future.last();
-        assert!(ballot == raft.ballot, "{promise}: it will hold the ballot {ballot}, not {}", raft.ballot);
-        assert!(base == raft.log.base(), "{promise}: it will start behind {base}, not {}", raft.log.base());
-        assert!(last == raft.log.last(), "{promise}: it will end at {last}, not {}", raft.log.last());
-        assert!(future.membership() == raft.log.membership(), "{promise}: it will hold another membership");
+        assert!(
+            ballot == raft.storage().ballot(),
+            "{promise}: it will hold the ballot {ballot}, not {}",
+            raft.storage().ballot()
+        );
+        assert!(
+            base == raft.storage().log().base(),
+            "{promise}: it will start behind {base}, not {}",
+            raft.storage().log().base()
+        );
+        assert!(
+            last == raft.storage().log().last(),
+            "{promise}: it will end at {last}, not {}",
+            raft.storage().log().last()
+        );
+        assert!(future.membership() == raft.storage().log().membership(), "{promise}: it will hold another membership");
         for (index, entry) in (base.index.0 + 1..).map(Index).zip(&future.entries) {
-            let is_same = index <= raft.held_from() || raft.log.get(index) == Some(entry);
+            let is_same = index <= raft.held_from() || raft.storage().log().get(index) == Some(entry);
             assert!(
-                is_same && raft.log.term_at(index) == Some(entry.term),
+                is_same && raft.storage().log().term_at(index) == Some(entry.term),
                 "{promise}: it will hold another entry at {index}"
             );
         }
@@ -97,12 +109,12 @@ impl<P: Payload> Disk<P> {
     pub(super) fn check_mirror(&self, raft: &Raft<P>) {
         let promise = SafetyProperty::MirrorEqualsDisk;
         let start = self.durable.base.last.index;
-        let to = raft.durable.to();
+        let to = raft.storage().durable().to();
         let last = self.durable.last();
-        assert!(raft.durable.ballot() == self.durable.ballot, "{promise}: the mirror holds another ballot");
+        assert!(raft.storage().durable().ballot() == self.durable.ballot, "{promise}: the mirror holds another ballot");
         assert!(to <= last.index, "{promise}: the mirror believes in {to}, the disk ends at {last}");
         for (place, entry) in (start.0 + 1..=to.0).zip(&self.durable.entries) {
-            let in_memory = raft.log.get(Index(place));
+            let in_memory = raft.storage().log().get(Index(place));
             assert!(in_memory.is_none_or(|held| held == entry), "{promise}: they hold another entry at {place}");
         }
     }

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::effects::{Effects, RaftRefusal};
+use crate::interface::effects::Effects;
+use crate::interface::refusal::RaftRefusal;
 use crate::raft::Raft;
-use crate::roles::RoleState;
 use crate::testing::SafetyProperty;
-use crate::types::{Body, Index, LogId, NodeId, Payload, Tag, Term};
+use crate::types::basic::{Body, Index, LogId, Payload, Tag, Term};
+use crate::types::node_id::NodeId;
+use crate::volatile::roles::RoleState;
 
 /// See the file's head.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -95,14 +97,15 @@ impl<P: Payload> Ledger<P> {
 
     /// If this member leads, it may; and it holds what it must.
     pub(super) fn check_leader(&mut self, id: NodeId, raft: &Raft<P>) {
-        if !matches!(raft.role_state, RoleState::Leader(_)) {
+        if !matches!(raft.role_state(), RoleState::Leader(_)) {
             return;
         }
-        let term = raft.ballot.term;
+        let term = raft.storage().ballot().term;
         let leader = *self.leaders.entry(term).or_insert(id);
         assert!(leader == id, "{}: both {leader} and {id} lead term {term}", SafetyProperty::OneLeaderPerTerm);
         for (&index, fact) in self.committed.iter().filter(|(_, fact)| fact.known_in < term) {
-            let held = index <= raft.log.base().index || raft.log.term_at(index) == Some(fact.term);
+            let held =
+                index <= raft.storage().log().base().index || raft.storage().log().term_at(index) == Some(fact.term);
             let promise = SafetyProperty::LeaderCompleteness;
             assert!(held, "{promise}: {id} leads term {term} without the committed entry {index}@{}", fact.term);
         }
@@ -115,7 +118,8 @@ impl<P: Payload> Ledger<P> {
         }
         for committed in &effects.apply {
             let place = committed.index;
-            let fact = Fact { term: committed.term, body: committed.body.clone(), known_in: raft.ballot.term };
+            let fact =
+                Fact { term: committed.term, body: committed.body.clone(), known_in: raft.storage().ballot().term };
             let denied = self.overwritten.contains(&LogId::new(fact.term, place));
             assert!(!denied, "{}: {place} was reported overwritten", SafetyProperty::RefusedIsRefused);
             let known = self.committed.entry(place).or_insert_with(|| fact.clone());

@@ -16,19 +16,18 @@ pub use disk::Disk;
 pub use ledger::Ledger;
 pub use properties::SafetyProperty;
 
-use crate::events::Cause;
-
-use crate::disk::Recovered;
-use crate::effects::{Effects, Outgoing};
-use crate::entries::Entries;
-use crate::fetch::Fetch;
-use crate::input::Input;
-use crate::membership::Membership;
-use crate::message::Envelope;
-use crate::quorum;
+use crate::interface::effects::Fetch;
+use crate::interface::effects::{Effects, Outgoing};
+use crate::interface::input::Input;
 use crate::raft::Raft;
-use crate::roles::RoleState;
-use crate::types::{Config, Index, LogId, NodeId, Payload, SnapshotMeta, Tag, Ticket};
+use crate::storage::disk::Recovered;
+use crate::types::basic::{Config, Index, LogId, Payload, SnapshotMeta, Tag, Ticket};
+use crate::types::entries::Entries;
+use crate::types::membership::Membership;
+use crate::types::message::Envelope;
+use crate::types::node_id::NodeId;
+use crate::types::quorum;
+use crate::volatile::roles::RoleState;
 
 impl Payload for u8 {
     fn weight(&self) -> usize {
@@ -194,7 +193,7 @@ impl<P: Payload> Cluster<P> {
 
     /// Moves what a drain of `id` sent to where it waits, and holds what it said against the disks.
     fn hand_out(&mut self, id: NodeId, effects: &Effects<P>) {
-        let leads = |raft: &Raft<P>| matches!(raft.role_state, RoleState::Leader(_));
+        let leads = |raft: &Raft<P>| matches!(raft.role_state(), RoleState::Leader(_));
         if let Some(newest) = effects.apply.last()
             && let Some(leader) = self.members[&id].raft.as_ref().filter(|raft| leads(raft))
         {
@@ -271,7 +270,7 @@ impl<P: Payload> Cluster<P> {
         let Some(raft) = member.raft.as_ref() else {
             return Effects::default();
         };
-        let upto = upto.min(member.applied).min(raft.durable.to());
+        let upto = upto.min(member.applied).min(raft.storage().durable().to());
         let newer = member.snapshot.as_ref().is_none_or(|snapshot| snapshot.last.index < upto);
         if newer && let Some(meta) = raft.meta_at(upto) {
             member.snapshot = Some(meta);
@@ -337,8 +336,7 @@ impl<P: Payload> Cluster<P> {
                 held.after.0 -= done.0;
             }
             if let Some(raft) = &mut member.raft {
-                raft.durable.renumber(done);
-                raft.soft_state.cause = Cause::Started;
+                raft.forget_history(done);
             }
         }
         self.wire.make_contiguous().sort_by_cached_key(|envelope| {
@@ -354,8 +352,9 @@ impl<P: Payload> Cluster<P> {
         let promise = SafetyProperty::CommittedIsDurable;
         let holders = self.holders(id);
         let held = |membership: &Membership| quorum::is_majority(membership, |id| holders.contains(&id));
-        let behind = (id.index.0 + 1..=raft.last().index.0).map(|place| raft.log.membership_at(Index(place)));
-        let is_held = held(raft.log.membership_at(id.index)) || behind.into_iter().any(held);
+        let behind =
+            (id.index.0 + 1..=raft.last().index.0).map(|place| raft.storage().log().membership_at(Index(place)));
+        let is_held = held(raft.storage().log().membership_at(id.index)) || behind.into_iter().any(held);
         assert!(is_held, "{promise}: {id} is on the disks of {holders:?} only");
     }
 
@@ -413,8 +412,9 @@ impl<P: Payload> Member<P> {
         if let Some(snapshot) = self.snapshot.clone().filter(reaches) {
             return snapshot;
         }
-        let newest =
-            raft.meta_at(self.applied.min(raft.durable.to())).expect("what is applied and durable is in the log");
+        let newest = raft
+            .meta_at(self.applied.min(raft.storage().durable().to()))
+            .expect("what is applied and durable is in the log");
         self.snapshot = Some(newest.clone());
         newest
     }
@@ -450,18 +450,18 @@ impl<P: Payload> Member<P> {
 
 /// Two logs that hold the same entry hold the same entries before it.
 fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
-    let start = one.log.base().index.max(other.log.base().index);
-    let mut index = one.log.last().index.min(other.log.last().index);
+    let start = one.storage().log().base().index.max(other.storage().log().base().index);
+    let mut index = one.storage().log().last().index.min(other.storage().log().last().index);
     let mut same = false;
     while index > start {
-        let left = one.log.get(index);
-        let right = other.log.get(index);
-        let same_term = one.log.term_at(index) == other.log.term_at(index);
+        let left = one.storage().log().get(index);
+        let right = other.storage().log().get(index);
+        let same_term = one.storage().log().term_at(index) == other.storage().log().term_at(index);
         if same || same_term {
-            let id: Option<LogId> = one.log.id_at(index);
+            let id: Option<LogId> = one.storage().log().id_at(index);
             let promise = SafetyProperty::LogMatching;
-            let one = one.config.id;
-            let other = other.config.id;
+            let one = one.id();
+            let other = other.id();
             let agree = same_term && left.zip(right).is_none_or(|(left, right)| left == right);
             assert!(agree, "{promise}: {one} and {other} disagree at {id:?}");
             same = true;

@@ -2,10 +2,11 @@
 
 use std::fmt::{Display, Write as _};
 
-use crate::effects::{Effects, TimerReset, Write};
-use crate::message::{Envelope, Message};
-use crate::status::RaftStatus;
-use crate::types::{Body, Entry, Index, NodeId, Payload};
+use crate::interface::effects::{Effects, TimerReset, Write};
+use crate::interface::status::RaftStatus;
+use crate::types::basic::{Body, Entry, Index, Payload};
+use crate::types::message::{Envelope, Message};
+use crate::types::node_id::NodeId;
 
 fn body<P: Display>(body: &Body<P>) -> String {
     match body {

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::effects::{Effects, Role};
-use crate::input::Input;
-use crate::message::Envelope;
+use crate::interface::effects::Effects;
+use crate::interface::events::Role;
+use crate::interface::input::Input;
+use crate::interface::timers::{TimerSettings, Timers};
 use crate::testing::Cluster;
-use crate::timers::{TimerSettings, Timers};
-use crate::types::{NodeId, Tag};
+use crate::types::basic::Tag;
+use crate::types::message::Envelope;
+use crate::types::node_id::NodeId;
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000 * MICROSECOND;

@@ -3,12 +3,13 @@
 
 use proptest::prelude::*;
 
-use crate::input::Input;
-use crate::membership::{Learner, Membership};
-use crate::message::{Envelope, Message, VoteRefusal};
+use crate::interface::input::Input;
 use crate::raft::Raft;
 use crate::testing::Cluster;
-use crate::types::{Body, Entry, Index, LogId, NodeId, SnapshotMeta, Tag, Term};
+use crate::types::basic::{Body, Entry, Index, LogId, SnapshotMeta, Tag, Term};
+use crate::types::membership::{Learner, Membership};
+use crate::types::message::{Envelope, Message, VoteRefusal};
+use crate::types::node_id::NodeId;
 
 /// Mostly small numbers, which get far; sometimes those at the end of all numbers.
 fn numbers() -> impl Strategy<Value = u64> {

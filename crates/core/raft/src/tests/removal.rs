@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::input::Input;
-use crate::membership::Membership;
-use crate::message::{Envelope, Message, VoteRefusal};
-use crate::roles::RoleState;
+use crate::interface::input::Input;
 use crate::testing::Cluster;
-use crate::types::{NodeId, Tag};
+use crate::types::basic::Tag;
+use crate::types::membership::Membership;
+use crate::types::message::{Envelope, Message, VoteRefusal};
+use crate::types::node_id::NodeId;
+use crate::volatile::roles::RoleState;
 
 const FIRST: NodeId = NodeId(1);
 
@@ -48,7 +49,7 @@ fn campaign(cluster: &mut Cluster<u8>, candidate: u64) -> Answers {
 }
 
 fn leads(cluster: &Cluster<u8>, id: u64) -> bool {
-    matches!(cluster.raft(NodeId(id)).role_state, RoleState::Leader(_))
+    matches!(cluster.raft(NodeId(id)).role_state(), RoleState::Leader(_))
 }
 
 /// The first of `count` voters leads, and leaves only `staying`. The log of `behind` ends in the joint membership. No hand-over arrives.
@@ -57,11 +58,11 @@ fn after_removal(count: u64, staying: &[u64], behind: u64) -> Cluster<u8> {
     campaign(&mut cluster, FIRST.0);
     cluster.input(FIRST, Input::Reconfigure(Tag(1), Membership::of_voters(staying.iter().copied().map(NodeId))));
     settle(&mut cluster, |cluster, envelope| {
-        let is_settled = !cluster.raft(FIRST).log.membership().is_joint();
+        let is_settled = !cluster.raft(FIRST).storage().log().membership().is_joint();
         is_settled && (envelope.to == NodeId(behind) || envelope.message == Message::TimeoutNow)
     });
-    assert!(cluster.raft(NodeId(behind)).log.membership().is_joint());
-    assert!(!cluster.raft(FIRST).log.membership().is_voter(FIRST));
+    assert!(cluster.raft(NodeId(behind)).storage().log().membership().is_joint());
+    assert!(!cluster.raft(FIRST).storage().log().membership().is_voter(FIRST));
     cluster
 }
 
@@ -72,7 +73,7 @@ fn a_removed_leader_votes_for_a_candidate_whose_log_ends_in_the_joint_membership
     cluster.restart(FIRST);
     assert_eq!(campaign(&mut cluster, 2), Answers::from([(1, None)]));
     assert!(leads(&cluster, 2));
-    assert_eq!(cluster.raft(NodeId(2)).log.membership(), &Membership::of_voters([NodeId(2)]));
+    assert_eq!(cluster.raft(NodeId(2)).storage().log().membership(), &Membership::of_voters([NodeId(2)]));
 }
 
 #[test]
@@ -91,10 +92,10 @@ fn a_removed_leader_whose_disk_lost_entries_makes_no_exception() {
     let mut cluster = after_removal(2, &[2], 2);
     cluster.input(FIRST, Input::Propose(Tag(2), 7));
     settle(&mut cluster, |_, _| true);
-    let lost = cluster.raft(FIRST).log.last();
+    let lost = cluster.raft(FIRST).storage().log().last();
     cluster.crash(FIRST, 0);
     cluster.members.get_mut(&FIRST).unwrap().disk.damage(lost.index);
     cluster.restart(FIRST);
-    assert!(!cluster.raft(FIRST).log.membership().is_voter(FIRST));
+    assert!(!cluster.raft(FIRST).storage().log().membership().is_voter(FIRST));
     assert_eq!(campaign(&mut cluster, 2), Answers::from([(1, Some(VoteRefusal::Repairing(lost)))]));
 }

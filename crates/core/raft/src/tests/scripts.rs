@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::Path;
 
-use crate::effects::Effects;
-use crate::input::Input;
-use crate::membership::{Learner, Membership};
+use crate::interface::effects::Effects;
+use crate::interface::input::Input;
 use crate::testing::{Cluster, render};
-use crate::types::{Config, Index, NodeId, Tag};
+use crate::types::basic::{Config, Index, Tag};
+use crate::types::membership::{Learner, Membership};
+use crate::types::node_id::NodeId;
 
 /// The verbs, each with an example.
 #[derive(goldenscript::Command)]

@@ -8,12 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use test_kit::Random;
 
-use crate::effects::Role;
-use crate::input::Input;
-use crate::membership::{Learner, Membership};
+use crate::interface::events::Role;
+use crate::interface::input::Input;
 use crate::raft::Raft;
 use crate::testing::Cluster;
-use crate::types::{Config, Index, NodeId, Tag};
+use crate::types::basic::{Config, Index, Tag};
+use crate::types::membership::{Learner, Membership};
+use crate::types::node_id::NodeId;
 
 /// What can happen. How often each does is drawn anew for every walk, and some never do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -259,7 +260,7 @@ impl Walker {
 
     fn leaders(&self) -> Vec<NodeId> {
         let mut leaders: Vec<_> = self.cluster.running().filter(|(_, raft)| raft.role() == Role::Leader).collect();
-        leaders.sort_by_key(|(_, raft)| raft.ballot.term);
+        leaders.sort_by_key(|(_, raft)| raft.storage().ballot().term);
         leaders.into_iter().map(|(id, _)| id).collect()
     }
 

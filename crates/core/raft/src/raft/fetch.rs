@@ -1,0 +1,186 @@
+//! Eviction of entries from memory, and their way back from the disk. The driver does the reading.
+//!
+//! Elections, the comparison of logs and the commit rule need only terms and memberships, which stay in memory. So no decision
+//! waits for a read. Invariants:
+//! - **An entry leaves memory only when it is durable here.** A leader also keeps what it has not applied.
+//! - **A fetched entry is used only if the log holds its `index@term` at that moment.** That id names one content for ever. So a
+//!   read may race with a cut, a compaction or a change of leader: its result is right, or it is dropped.
+//! - Each reader has at most one read under way.
+
+use crate::interface::effects::{Fetch, Reader};
+use crate::raft::Raft;
+use crate::types::basic::{Entry, Index, LogId, Payload};
+use crate::types::entries::{Entries, fitting};
+use crate::types::message::Message;
+use crate::types::node_id::NodeId;
+use crate::volatile::progress::ProgressState;
+use crate::volatile::roles::RoleState;
+
+impl<P: Payload> Raft<P> {
+    /// The weight of the entries in memory.
+    #[must_use]
+    pub fn held_weight(&self) -> usize {
+        self.storage.log().weight() + self.fetches.weight()
+    }
+
+    /// The place for [`Input::Forget`](crate::Input::Forget) that leaves the weight `kept` in memory. It leaves up to `lagging` for
+    /// the state and for streaming peers, unless they read from the disk already. `None` if too little would go.
+    #[must_use]
+    pub fn evictable(&self, kept: usize, lagging: usize) -> Option<Index> {
+        let held_from = self.held_from();
+        let mut left = self.storage.log().weight();
+        if left <= kept.saturating_add(kept / 8) {
+            return None;
+        }
+        let sent = self.role_state.peers().filter_map(|(_, peer)| peer.sent_to());
+        let used = sent.chain([self.fetched_to()]).filter(|place| *place >= held_from).min();
+        let places = (held_from.0 + 1..=self.eviction_limit().0).map(Index);
+        let going = places.zip(self.storage.log().behind(held_from)).take_while(|(index, entry)| {
+            left -= entry.weight();
+            left >= if used.is_some_and(|used| *index > used) { lagging } else { kept }
+        });
+        going.last().map(|(index, _)| index)
+    }
+
+    /// The entries behind the applied ones, up to the first one that is not in memory.
+    pub fn unapplied(&self) -> impl Iterator<Item = (Index, &Entry<P>)> {
+        let fetched = self.fetches.after(self.storage.applied());
+        let end = self.fetched_to();
+        let held =
+            self.storage.log().behind(if end < self.held_from() { self.storage.log().last().index } else { end });
+        (self.storage.applied().0 + 1..).map(Index).zip(fetched.chain(held))
+    }
+
+    /// The read for the entries behind `index`. `None` if the next one is in memory, or not in the log.
+    #[must_use]
+    pub fn fetch_after(&self, reader: Reader, index: Index, weight: usize) -> Option<Fetch> {
+        let end = self.storage.log().end_of_evicted_term(index.next())?;
+        Some(Fetch { reader, first: LogId::new(end.term, index.next()), last: end.index, weight })
+    }
+
+    /// Whether the first entry of a read is still on the disk alone. Otherwise a failure of the read means nothing.
+    #[must_use]
+    pub fn is_current(&self, fetch: &Fetch) -> bool {
+        self.storage.log().end_of_evicted_term(fetch.first.index).is_some_and(|end| end.term == fetch.first.term)
+    }
+
+    /// The first part of a read's result that the log holds now.
+    #[must_use]
+    pub fn verified(&self, fetch: &Fetch, entries: &Entries<P>) -> Entries<P> {
+        let Some(end) = self.storage.log().end_of_evicted_term(fetch.first.index) else { return Entries::none() };
+        let places = fetch.first.index.0..=fetch.last.min(end.index).0;
+        entries.part(..places.zip(entries).take_while(|(_, entry)| entry.term == end.term).count())
+    }
+
+    /// A peer can get the entries behind this place. For earlier ones it needs a snapshot that reaches it.
+    #[must_use]
+    pub fn sendable_from(&self) -> Index {
+        self.storage.log().base().index.max(self.fetches.unreadable())
+    }
+
+    pub(super) fn forget(&mut self, index: Index) {
+        let index = index.min(self.eviction_limit());
+        if index > self.held_from() {
+            self.storage.evict(index);
+        }
+    }
+
+    fn eviction_limit(&self) -> Index {
+        let leads = matches!(self.role_state, RoleState::Leader(_));
+        if leads { self.storage.durable().to().min(self.storage.applied()) } else { self.storage.durable().to() }
+    }
+
+    /// The last entry that is applied, or fetched for that.
+    fn fetched_to(&self) -> Index {
+        self.fetches.end(self.storage.applied())
+    }
+
+    /// Asks for the evicted entries that the state and the peers need next.
+    pub(super) fn queue_fetches(&mut self) {
+        self.fetches.release(self.storage.applied());
+        let config = &self.config;
+        let end = self.fetched_to();
+        let held_from = self.held_from();
+        let mut wanted = Vec::new();
+        if end < self.storage.commit().min(held_from) && self.fetches.has_room() {
+            let fetch = self.fetch_after(Reader::Apply, end, config.max_append_weight);
+            wanted.extend(fetch.map(|fetch| Fetch { last: fetch.last.min(self.storage.commit()), ..fetch }));
+        }
+        for (&id, peer) in self.role_state.peers() {
+            if let ProgressState::Stream { next, inflight, .. } = &peer.flow
+                && *next <= held_from
+                && inflight.has_room(config.window_weight, config.window_messages)
+            {
+                // One half of the window travels while the other one is read.
+                let weight = (config.window_weight - inflight.weight()).min(config.window_weight / 2);
+                wanted.extend(self.fetch_after(Reader::Peer(id), next.previous(), weight));
+            }
+        }
+        for fetch in wanted {
+            assert!(fetch.last <= self.storage.durable().to(), "{} is evicted and not durable", fetch.last);
+            if self.fetches.begin(fetch.reader) {
+                self.outbox.request_fetch(fetch);
+            }
+        }
+    }
+
+    /// A read has ended. If its result is dropped, the next drain asks for what is needed then.
+    pub(super) fn fetched(&mut self, fetch: &Fetch, entries: &Entries<P>) {
+        if !self.fetches.finish(fetch.reader) || !self.is_current(fetch) {
+            return;
+        }
+        let before = fetch.first.index.previous();
+        let entries = self.verified(fetch, entries);
+        match fetch.reader {
+            Reader::Peer(_) if entries.is_empty() => {
+                self.fetches.mark_unreadable(self.held_from().min(self.storage.applied()))
+            }
+            Reader::Peer(id) => self.send_fetched(id, before, entries),
+            Reader::Apply if !entries.is_empty() && before == self.fetched_to() => {
+                assert!(fetch.last <= self.storage.commit(), "only committed entries are fetched to apply");
+                self.fetches.buffer(before, entries);
+            }
+            Reader::Apply | Reader::Driver | Reader::Repair(_) | Reader::SetAside(_) => {}
+        }
+    }
+
+    /// Sends the entries behind `before`, as far as the peer still waits for them and its window has room.
+    fn send_fetched(&mut self, to: NodeId, mut before: Index, mut rest: Entries<P>) {
+        while !rest.is_empty()
+            && let RoleState::Leader(leader) = &mut self.role_state
+            && let Some(peer) = leader.peers.get_mut(&to)
+            && let ProgressState::Stream { next, inflight, .. } = &mut peer.flow
+            && *next == before.next()
+            && inflight.has_room(self.config.window_weight, self.config.window_messages)
+        {
+            let previous = self.storage.log().id_at(before).expect("the entry behind it is in the log");
+            let (count, weight) = fitting(rest.iter(), self.config.max_append_weight);
+            before = Index(before.0 + count as u64);
+            *next = before.next();
+            inflight.sent(before, weight);
+            peer.commit_told = self.storage.commit().min(before);
+            let append =
+                Message::AppendEntries { previous, entries: rest.part(..count), commit: self.storage.commit() };
+            self.send(to, append);
+            rest = rest.part(count..);
+        }
+    }
+
+    /// Asserts the invariants of the file's head.
+    pub(super) fn check_fetches(&self) {
+        let held_from = self.held_from();
+        let durable = self.storage.durable().to().max(self.storage.log().base().index);
+        assert!(held_from <= durable, "{held_from} is evicted, but only {durable} is durable");
+        assert!(
+            self.fetched_to() <= self.storage.commit(),
+            "{} waits to be applied and is not committed",
+            self.fetched_to()
+        );
+        for (index, entry) in self.unapplied() {
+            assert!(
+                self.storage.log().term_at(index) == Some(entry.term),
+                "the entry to apply at {index} is not the log's"
+            );
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Log replication on a follower (thesis §3.5): AppendEntries, heartbeats, and the loss of the leader.
+
+use crate::interface::effects::TimerReset;
+use crate::interface::events::{Cause, RaftEvent};
+use crate::raft::Raft;
+use crate::types::basic::{Index, LogId, Payload};
+use crate::types::entries::Entries;
+use crate::types::message::Message;
+use crate::types::node_id::NodeId;
+use crate::volatile::roles::{Follower, RoleState};
+
+impl<P: Payload> Raft<P> {
+    /// Somebody speaks as the leader of the present term. Whether it can be.
+    pub(super) fn heard_leader(&mut self, from: NodeId) -> bool {
+        match &mut self.role_state {
+            RoleState::Follower(follower) if follower.leader == Some(from) => {
+                follower.silent = false;
+                follower.lost = None;
+                self.outbox.reset_timer(TimerReset::Election);
+                true
+            }
+            RoleState::PreCandidate(candidate) if candidate.former.leader.is_some_and(|leader| leader != from) => {
+                self.outbox.event(RaftEvent::InvalidMessage { from });
+                false
+            }
+            RoleState::Follower(Follower { leader: None, .. })
+            | RoleState::PreCandidate(_)
+            | RoleState::Candidate(_) => {
+                let cause = self.role_state.handed_over_to(from).unwrap_or(Cause::HeardLeader(from));
+                self.become_follower(self.storage.term(), Some(from), cause);
+                true
+            }
+            // A second leader of one term: no correct member says so.
+            RoleState::Follower(_) | RoleState::Leader(_) => {
+                self.outbox.event(RaftEvent::InvalidMessage { from });
+                false
+            }
+        }
+    }
+
+    /// The leader sends entries, or asks whether `previous` is here.
+    pub(super) fn handle_append_entries(
+        &mut self,
+        leader: NodeId,
+        previous: LogId,
+        entries: &Entries<P>,
+        commit: Index,
+    ) {
+        if previous.index < self.storage.log().base().index {
+            // What stands there is committed, so it is equal; the leader goes on from there.
+            return self.queue_append_response(self.storage.commit());
+        }
+        if !self.storage.log().holds(previous) {
+            let last = self.storage.log().last().index.min(previous.index);
+            let hint = self.storage.log().last_of_term(last, previous.term);
+            let rejected = Message::AppendRejected { previous: previous.index, hint };
+            return self.send(leader, rejected);
+        }
+        if self
+            .storage
+            .log()
+            .first_conflict(previous.index, entries)
+            .is_some_and(|conflict| conflict <= self.storage.commit())
+        {
+            return self.outbox.event(RaftEvent::InvalidMessage { from: leader });
+        }
+        let end = Index(previous.index.0 + entries.len() as u64);
+        let spliced = self.storage.splice(previous, entries);
+        match spliced.cut {
+            // What is in force now stands before everything that was cut, so it was in force before.
+            Some(cut) if spliced.membership_changed && self.storage.log().membership_index() < cut => {
+                self.membership_reverted()
+            }
+            _ if spliced.membership_changed => self.membership_changed(),
+            _ => {}
+        }
+        self.note_repair();
+        if commit.min(end) > self.storage.commit() {
+            self.commit_to(commit.min(end));
+        }
+        self.queue_append_response(end);
+    }
+
+    /// The log equals the leader's up to `matched`; the answer leaves when that is durable.
+    fn queue_append_response(&mut self, matched: Index) {
+        if let RoleState::Follower(follower) = &mut self.role_state {
+            follower.appended = follower.appended.max(Some(matched));
+        }
+    }
+
+    /// The leader lives, and says what is committed.
+    pub(super) fn handle_heartbeat(&mut self, commit: LogId, round: u64) {
+        self.handle_commit(commit);
+        if let RoleState::Follower(follower) = &mut self.role_state {
+            follower.alive = follower.alive.max(Some(round));
+        }
+    }
+
+    /// The leader says what is committed. Holding that very entry is holding all before it as the leader does.
+    pub(super) fn handle_commit(&mut self, commit: LogId) {
+        if commit.index > self.storage.commit() && self.storage.log().holds(commit) {
+            self.commit_to(commit.index);
+        }
+    }
+
+    /// A connection broke.
+    pub(super) fn connection_lost(&mut self, peer: NodeId) {
+        match &mut self.role_state {
+            RoleState::Follower(follower) if follower.leader == Some(peer) => {
+                if follower.lost.is_none() {
+                    follower.lost = Some(peer);
+                    self.outbox.reset_timer(TimerReset::Quick);
+                    self.outbox.event(RaftEvent::LostLeader(peer));
+                }
+            }
+            RoleState::PreCandidate(candidate) if candidate.former.leader == Some(peer) => {
+                candidate.former.lost = Some(peer);
+            }
+            RoleState::Leader(leader) => {
+                if let Some(peer) = leader.peers.get_mut(&peer) {
+                    peer.interrupt();
+                }
+            }
+            RoleState::Follower(_) | RoleState::PreCandidate(_) | RoleState::Candidate(_) => {}
+        }
+    }
+
+    /// There is a connection again. A follower waits for the leader's own word all the same: a process that
+    /// was restarted connects too, but leads no more.
+    pub(super) fn connected(&mut self, peer: NodeId) {
+        if let RoleState::Leader(leader) = &mut self.role_state
+            && let Some(peer) = leader.peers.get_mut(&peer)
+        {
+            peer.resume();
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Leadership transfer with TimeoutNow (thesis §3.10): on request, to a preferred member, away from a stalled disk, or on removal.
+//!
+//! The leader stops taking proposals, waits until the successor's log equals its own, and tells it to campaign
+//! at once. If nobody has taken over after an election timeout, it carries on as before.
+//!
+//! A leader may hear of the later term from somebody else than the successor. It leads no more then, but whether the
+//! transfer succeeded only the next leader tells: until one is heard the transfer stays open, for an election timeout
+//! at the most.
+
+use crate::interface::events::{Cause, RaftEvent, TransferCause};
+use crate::interface::refusal::RaftRefusal;
+use crate::raft::Raft;
+use crate::types::basic::{Payload, Tag};
+use crate::types::message::Message;
+use crate::types::node_id::NodeId;
+use crate::volatile::progress::Progress;
+use crate::volatile::roles::{Leader, RoleState, Transfer};
+
+impl<P: Payload> Raft<P> {
+    /// Somebody here wants another leader.
+    pub(super) fn transfer(&mut self, tag: Tag, to: Option<NodeId>) {
+        let own = self.config.id;
+        let RoleState::Leader(leader) = &self.role_state else {
+            let hint = self.leader();
+            return self.outbox.refuse(tag, RaftRefusal::NotLeader { hint });
+        };
+        if to == Some(own) {
+            return self.outbox.report_transfer(tag, own);
+        }
+        if let Some(under_way) = &leader.transfer {
+            let to = under_way.to;
+            return self.outbox.refuse(tag, RaftRefusal::Transferring { to });
+        }
+        let successor = match to {
+            Some(id) => self.is_reachable_voter(id).then_some(id),
+            None => self.best_successor(),
+        };
+        match successor {
+            Some(successor) => self.start_transfer(successor, TransferCause::Asked, Some(tag)),
+            None => self.outbox.refuse(tag, RaftRefusal::NoSuccessor(to)),
+        }
+    }
+
+    /// The driver knows whether this peer had better not lead.
+    pub(super) fn set_unfit(&mut self, peer: NodeId, unfit: bool) {
+        if let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&peer)) {
+            peer.unfit = unfit;
+        }
+    }
+
+    fn is_reachable_voter(&self, id: NodeId) -> bool {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return false;
+        };
+        self.storage.log().membership().voters.contains(&id)
+            && leader.peers.get(&id).is_some_and(Progress::is_in_contact)
+    }
+
+    /// The voter that could take over soonest, and is fit to; among equals the one wished for most.
+    pub(super) fn best_successor(&self) -> Option<NodeId> {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return None;
+        };
+        let membership = self.storage.log().membership();
+        let reachable = leader.peers.iter().filter(|(id, _)| self.is_reachable_voter(**id));
+        reachable
+            .max_by_key(|(id, peer)| {
+                let ready = (peer.is_heard(), peer.is_caught_up());
+                (!peer.unfit, ready, membership.priority(**id), peer.matched(), std::cmp::Reverse(**id))
+            })
+            .map(|(&id, _)| id)
+    }
+
+    /// Begins handing over.
+    pub(super) fn start_transfer(&mut self, to: NodeId, why: TransferCause, tag: Option<Tag>) {
+        let Some(leader) = self.role_state.leading() else { return };
+        leader.transfer = Some(Transfer { to, why, tag, told: false, late: false });
+        self.outbox.event(RaftEvent::TransferStarted { to, why });
+        self.push_transfer();
+    }
+
+    /// Tells the successor to campaign as soon as it has everything.
+    pub(super) fn push_transfer(&mut self) {
+        let last = self.storage.log().last().index;
+        let Some(Leader { transfer: Some(transfer), peers, .. }) = self.role_state.leading() else {
+            return;
+        };
+        let ready = peers.get(&transfer.to).is_some_and(|peer| peer.matched() == last);
+        if ready && !transfer.told {
+            transfer.told = true;
+            let to = transfer.to;
+            self.send(to, Message::TimeoutNow);
+        }
+    }
+
+    /// At a heartbeat: the word to campaign may have been lost.
+    pub(super) fn repeat_transfer(&mut self) {
+        if let Some(Leader { transfer: Some(transfer), .. }) = self.role_state.leading() {
+            transfer.told = false;
+            self.push_transfer();
+        }
+    }
+
+    /// At a majority check: gives up a transfer that was under way at the last one already.
+    pub(super) fn age_transfer(&mut self) {
+        let Some(leader) = self.role_state.leading() else { return };
+        match &mut leader.transfer {
+            Some(transfer) if !transfer.late => transfer.late = true,
+            Some(Transfer { to, .. }) => {
+                let to = *to;
+                if let Some(peer) = leader.peers.get_mut(&to) {
+                    peer.forget_health();
+                }
+                self.abort_transfer(RaftRefusal::TransferTimedOut { to });
+            }
+            None => {}
+        }
+    }
+
+    /// Nothing comes of the transfer under way.
+    pub(super) fn abort_transfer(&mut self, because: RaftRefusal) {
+        if let Some(transfer) = self.role_state.leading().and_then(|leader| leader.transfer.take()) {
+            self.transfer_failed(&transfer, because);
+        }
+    }
+
+    fn transfer_failed(&mut self, transfer: &Transfer, because: RaftRefusal) {
+        let Transfer { to, why, tag, .. } = *transfer;
+        self.outbox.event(RaftEvent::TransferFailed { to, why, because });
+        if let Some(tag) = tag {
+            self.outbox.refuse(tag, because);
+        }
+    }
+
+    /// This member follows from now on: a transfer under way has done this, or come to nothing. Or nobody is heard yet
+    /// who could tell; then it is returned.
+    pub(super) fn settle_transfer(&mut self, successor: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
+        let transfer = match &mut self.role_state {
+            RoleState::Leader(leader) => Box::new(Transfer { late: false, ..leader.transfer.take()? }),
+            _ => self.role_state.offered()?.take()?,
+        };
+        let to = transfer.to;
+        if successor == Some(to) || matches!(cause, Cause::HandedOver { .. }) {
+            if let Some(tag) = transfer.tag {
+                self.outbox.report_transfer(tag, to);
+            }
+        } else if successor.is_none() && transfer.told {
+            return Some(transfer);
+        } else {
+            self.transfer_failed(&transfer, RaftRefusal::NotLeader { hint: successor });
+        }
+        None
+    }
+
+    /// At an election edge of a member that led: if there was no leader since the last one, none will tell.
+    pub(super) fn age_offer(&mut self) {
+        match self.role_state.offered() {
+            Some(Some(transfer)) if !transfer.late => transfer.late = true,
+            Some(Some(transfer)) => {
+                let to = transfer.to;
+                self.withdraw_offer(RaftRefusal::TransferTimedOut { to });
+            }
+            _ => {}
+        }
+    }
+
+    /// Nothing comes any more of a transfer of which the next leader was to tell.
+    pub(super) fn withdraw_offer(&mut self, because: RaftRefusal) {
+        if let Some(transfer) = self.role_state.offered().and_then(Option::take) {
+            self.transfer_failed(&transfer, because);
+        }
+    }
+}

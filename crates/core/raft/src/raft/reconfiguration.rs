@@ -1,0 +1,147 @@
+//! Membership changes by joint consensus (thesis §4.3), promotion of learners (§4.2.1) and removal of the leader (§4.2.2).
+//!
+//! A membership is in force from the moment it is *appended*, on every member, committed or not; a cut brings
+//! the one before it back. A change of voters appends a joint membership; once that is committed, the leader
+//! appends the settled one; once that is committed too, those who left are told so and forgotten, and a leader
+//! who left hands over and stands down. A new leader that finds a joint membership finishes it. So a change
+//! can no longer be lost once its *first* entry is committed. It is answered when its *last* one is: only then
+//! those who left count no more and may be switched off. A leader that leaves hands that answer out in the same
+//! drain in which it stands down.
+//!
+//! What a leader refuses to begin:
+//! - anything before it committed an entry of its own term (its view of the last change may be behind);
+//! - a second change before the first is committed;
+//! - a new voter that is not caught up as a learner;
+//! - a set of voters of which no majority is alive and caught up.
+
+use std::collections::BTreeSet;
+
+use crate::interface::events::{Cause, RaftEvent, TransferCause};
+use crate::interface::refusal::RaftRefusal;
+use crate::raft::Raft;
+use crate::types::basic::{Body, Payload, Tag};
+use crate::types::membership::Membership;
+use crate::types::message::Message;
+use crate::types::node_id::NodeId;
+use crate::types::quorum;
+use crate::volatile::progress::Progress;
+use crate::volatile::roles::{Leader, RoleState};
+
+impl<P: Payload> Raft<P> {
+    /// Somebody here wants another membership.
+    pub(super) fn reconfigure(&mut self, tag: Tag, target: &Membership) {
+        match self.refusal_of_change(target) {
+            Some(refusal) => self.outbox.refuse(tag, refusal),
+            None => {
+                let step = self.storage.log().membership().towards(target);
+                let id = self.append(Body::Membership(Box::new(step)));
+                self.note_proposal(id, tag);
+            }
+        }
+    }
+
+    /// The reason why a change to this membership would be refused at present.
+    #[must_use]
+    pub fn refusal_of_change(&self, target: &Membership) -> Option<RaftRefusal> {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return Some(RaftRefusal::NotLeader { hint: self.leader() });
+        };
+        if let Some(transfer) = &leader.transfer {
+            return Some(RaftRefusal::Transferring { to: transfer.to });
+        }
+        if !self.storage.has_committed_in_term() {
+            return Some(RaftRefusal::NotReady);
+        }
+        if self.storage.is_changing() {
+            return Some(RaftRefusal::ChangeInFlight);
+        }
+        if let Err(why) = target.validate_target() {
+            return Some(RaftRefusal::Invalid(why));
+        }
+        let is_new = |id: &&NodeId| !self.storage.log().membership().is_voter(**id);
+        if let Some(&stranger) = target.voters.iter().filter(is_new).find(|id| !self.is_healthy(**id)) {
+            return Some(RaftRefusal::NotCaughtUp(stranger));
+        }
+        let healthy = target.voters.iter().filter(|&&id| self.is_healthy(id)).count();
+        let needed = quorum::majority(target.voters.len());
+        (healthy < needed).then_some(RaftRefusal::WouldLoseQuorum { healthy, needed })
+    }
+
+    /// Whether `id` is this member, or in contact and caught up.
+    fn is_healthy(&self, id: NodeId) -> bool {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return false;
+        };
+        id == self.config.id || leader.peers.get(&id).is_some_and(Progress::is_caught_up)
+    }
+
+    /// Makes learners voters that are to be, and are caught up.
+    pub(super) fn promote_learners(&mut self) {
+        let RoleState::Leader(Leader { transfer: None, .. }) = &self.role_state else {
+            return;
+        };
+        let membership = self.storage.log().membership();
+        let ripe = |id: NodeId| membership.learners[&id].promote && self.is_healthy(id);
+        let learners: BTreeSet<NodeId> = membership.learners.keys().copied().filter(|&id| ripe(id)).collect();
+        if learners.is_empty() {
+            return;
+        }
+        let target = membership.promoted(&learners);
+        if self.refusal_of_change(&target).is_none() {
+            let step = membership.towards(&target);
+            self.outbox.event(RaftEvent::Promoting(learners.into_iter().collect()));
+            self.append(Body::Membership(Box::new(step)));
+        }
+    }
+
+    /// The commit index moved: a change may take its next step.
+    pub(super) fn continue_change(&mut self) {
+        if !self.storage.has_committed_in_term() || self.storage.log().membership_index() > self.storage.commit() {
+            return;
+        }
+        if self.storage.log().membership().is_joint() {
+            self.settle_change();
+        } else if !self.storage.log().membership().is_voter(self.config.id) {
+            self.step_down();
+        }
+    }
+
+    /// The joint membership is committed: only the new voters decide from here on.
+    fn settle_change(&mut self) {
+        let settled = self.storage.log().membership().settled();
+        self.append(Body::Membership(Box::new(settled)));
+        // A single voter that holds everything already may commit at once.
+        self.advance_commit();
+    }
+
+    /// The ensemble has decided to go on without this leader.
+    fn step_down(&mut self) {
+        let commit = self.storage.commit_id();
+        let RoleState::Leader(leader) = &self.role_state else {
+            return;
+        };
+        let members = self.storage.log().membership();
+        let voters = leader.peers.iter().filter(|(id, _)| members.voters.contains(id));
+        let successor = voters.max_by_key(|(_, peer)| (peer.matched(), peer.is_heard())).map(|(&id, _)| id);
+        let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
+        for peer in peers {
+            self.send(peer, Message::Commit { commit });
+        }
+        if let Some(to) = successor {
+            self.outbox.event(RaftEvent::TransferStarted { to, why: TransferCause::Removed });
+            self.send(to, Message::TimeoutNow);
+        }
+        self.become_follower(self.storage.term(), None, Cause::Removed);
+    }
+
+    /// Forgets peers that belong to no committed membership; the drain has just told them what is committed.
+    pub(super) fn untrack_removed(&mut self) {
+        let Self { role_state: RoleState::Leader(leader), storage, .. } = self else {
+            return;
+        };
+        let log = storage.log();
+        if log.membership_index() <= storage.commit() {
+            leader.peers.retain(|&id, _| log.membership().contains(id));
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Log replication on the leader (thesis §3.5): AppendEntries, heartbeats and the commit rule (§3.6.2).
+//!
+//! Only an entry of the leader's own term is ever committed by counting; those before it are committed with
+//! it. The leader's own disk is one among others: it counts when it is written, and its appends to peers
+//! wait for nothing.
+
+use std::collections::BTreeMap;
+
+use crate::interface::effects::TimerReset;
+use crate::interface::events::{Cause, RaftEvent};
+use crate::interface::refusal::RaftRefusal;
+use crate::raft::Raft;
+use crate::storage::log::Log;
+use crate::types::basic::{Body, Config, Entry, Index, LogId, Payload, Tag, Term};
+use crate::types::entries::Entries;
+use crate::types::message::{Envelope, Message};
+use crate::types::node_id::NodeId;
+use crate::types::quorum;
+use crate::volatile::outbox::Outbox;
+use crate::volatile::progress::{Progress, ProgressState};
+use crate::volatile::read_queue::ReadIndexQueue;
+use crate::volatile::roles::{Leader, RoleState};
+
+impl<P: Payload> Raft<P> {
+    /// Takes office: every peer is probed, and an entry of this term is appended, whose commit tells how
+    /// much of the log is committed.
+    pub(super) fn become_leader(&mut self, cause: Cause) {
+        assert!(self.storage.durable().ballot() == self.storage.ballot(), "a leader's own vote is durable");
+        self.fetches.clear_unreadable();
+        let uncommitted = self.storage.log().behind(self.storage.commit());
+        let leader = Leader {
+            peers: BTreeMap::new(),
+            reads: ReadIndexQueue::default(),
+            transfer: None,
+            uncommitted_weight: uncommitted.map(Entry::weight).sum(),
+        };
+        self.set_role(RoleState::Leader(leader), cause);
+        self.outbox.reset_timer(TimerReset::Election);
+        self.track_members();
+        self.append(Body::Noop);
+    }
+
+    /// Knows a peer for every other member in force.
+    pub(super) fn track_members(&mut self) {
+        let own = self.config.id;
+        let last = self.storage.log().last().index;
+        let members = self.storage.log().membership().members();
+        if let Some(leader) = self.role_state.leading() {
+            for id in members {
+                if id != own {
+                    leader.peers.entry(id).or_insert_with(|| Progress::new(last));
+                }
+            }
+        }
+    }
+
+    /// Appends an entry of the present term.
+    pub(super) fn append(&mut self, body: Body<P>) -> LogId {
+        let changes_membership = matches!(body, Body::Membership(_));
+        let entry = Entry { term: self.storage.term(), body };
+        let weight = entry.weight();
+        let id = self.storage.append(entry);
+        let leader = self.role_state.leading().expect("only a leader appends");
+        leader.uncommitted_weight += weight;
+        if changes_membership {
+            self.membership_changed();
+            self.track_members();
+        }
+        id
+    }
+
+    /// Somebody here wants a payload in the log.
+    pub(super) fn propose(&mut self, tag: Tag, payload: P) {
+        if let Err(refusal) = self.accepts() {
+            return self.outbox.refuse(tag, refusal);
+        }
+        let id = self.append(Body::Command(payload));
+        self.note_proposal(id, tag);
+    }
+
+    /// Whether a proposal made now is appended, or why not.
+    pub(super) fn accepts(&self) -> Result<(), RaftRefusal> {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return Err(RaftRefusal::NotLeader { hint: self.leader() });
+        };
+        if let Some(to) = leader.transfer.as_ref().map(|transfer| transfer.to) {
+            return Err(RaftRefusal::Transferring { to });
+        }
+        let waiting = leader.uncommitted_weight;
+        let limit = self.config.max_uncommitted_weight;
+        if waiting >= limit { Err(RaftRefusal::Busy { waiting, limit }) } else { Ok(()) }
+    }
+
+    /// Remembers whose entry this is.
+    pub(super) fn note_proposal(&mut self, id: LogId, tag: Tag) {
+        self.proposals.note(id, tag);
+        self.outbox.report_proposed(tag, id);
+    }
+
+    /// A peer's log equals this one up to `matched`.
+    pub(super) fn appended(&mut self, from: NodeId, matched: Index) {
+        let base = self.sendable_from();
+        let last = self.storage.log().last().index;
+        let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&from)) else {
+            return;
+        };
+        if matched > last {
+            return self.outbox.event(RaftEvent::InvalidMessage { from });
+        }
+        peer.heard();
+        peer.appended(matched, base);
+        self.advance_commit();
+        self.promote_learners();
+        self.push_transfer();
+    }
+
+    /// A peer does not have the entry at `previous`; up to `hint` its log may agree.
+    pub(super) fn rejected(&mut self, from: NodeId, previous: Index, hint: LogId) {
+        let agree = self.storage.log().last_of_term(hint.index, hint.term).index;
+        if let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&from)) {
+            peer.heard();
+            peer.rejected(previous, agree);
+        }
+    }
+
+    /// A peer follows, and did so when this round reached it.
+    pub(super) fn handle_heartbeat_response(&mut self, from: NodeId, round: u64) {
+        let Some(leader) = self.role_state.leading() else { return };
+        let Some(peer) = leader.peers.get_mut(&from) else {
+            return;
+        };
+        if round > leader.reads.issued() {
+            return self.outbox.event(RaftEvent::InvalidMessage { from });
+        }
+        peer.heard();
+        peer.resume();
+        peer.round = peer.round.max(round);
+        self.answer_reads();
+    }
+
+    /// Commits what a majority holds durably.
+    pub(super) fn advance_commit(&mut self) {
+        let RoleState::Leader(leader) = &self.role_state else {
+            return;
+        };
+        let own = self.config.id;
+        let durable = self.storage.durable().to();
+        let held = |id| {
+            if id == own { durable } else { leader.peers.get(&id).map_or(Index::ZERO, Progress::matched) }
+        };
+        let agreed = quorum::agreed(self.storage.deciding_membership(), held);
+        if agreed > self.storage.commit() && self.storage.log().term_at(agreed) == Some(self.storage.term()) {
+            self.commit_to(agreed);
+            self.continue_change();
+        }
+    }
+
+    /// The heartbeat timer ran out.
+    pub(super) fn broadcast_heartbeat(&mut self) {
+        let commit = self.storage.commit_id();
+        let RoleState::Leader(leader) = &mut self.role_state else {
+            return;
+        };
+        let heartbeat = Message::Heartbeat { commit, round: leader.reads.issued() };
+        let mut messages = Vec::new();
+        for (&id, peer) in &mut leader.peers {
+            messages.push((id, heartbeat.clone()));
+            let nudge = peer.needs_empty_append().then(|| peer.sent_to()).flatten();
+            if let Some(previous) = nudge.and_then(|index| self.storage.log().id_at(index)) {
+                messages
+                    .push((id, Message::AppendEntries { previous, entries: Entries::none(), commit: commit.index }));
+            }
+        }
+        for (id, message) in messages {
+            self.send(id, message);
+        }
+        self.repeat_transfer();
+    }
+
+    /// Sends each peer what it needs and may get.
+    pub(super) fn queue_appends(&mut self) {
+        if self.role_state.leading().is_none() {
+            return;
+        }
+        let commit = self.storage.commit_id();
+        let base = self.sendable_from();
+        let Self { role_state: RoleState::Leader(leader), config, storage, outbox, .. } = self else {
+            return;
+        };
+        let mut context =
+            AppendContext { config, log: storage.log(), base, term: storage.term(), commit, outbox, newest: None };
+        for (&id, peer) in &mut leader.peers {
+            context.serve(id, peer);
+        }
+        self.untrack_removed();
+    }
+}
+
+/// Where appends are cut: all that this needs of the leader, so that peers can be changed meanwhile.
+struct AppendContext<'a, P> {
+    config: &'a Config,
+    log: &'a Log<P>,
+    /// See [`Raft::sendable_from`].
+    base: Index,
+    term: Term,
+    commit: LogId,
+    outbox: &'a mut Outbox<P>,
+    /// What was cut last: peers at the same place get the same.
+    newest: Option<AppendBatch<P>>,
+}
+
+/// Entries for an append.
+#[derive(Clone)]
+struct AppendBatch<P> {
+    from: Index,
+    previous: LogId,
+    entries: Entries<P>,
+    weight: usize,
+}
+
+impl<P: Payload> AppendContext<'_, P> {
+    fn serve(&mut self, id: NodeId, peer: &mut Progress) {
+        let base = self.base;
+        let matched = peer.matched();
+        match &mut peer.flow {
+            ProgressState::Probe { waiting: true, .. } | ProgressState::Snapshot => {}
+            ProgressState::Probe { next, waiting, again } if *again || next.previous() >= base => {
+                let from = (*next).max(base.next());
+                // The disk is read only for a peer whose place is known.
+                let is_evicted = from <= self.log.held_from().index;
+                let cut = if *again || is_evicted { self.no_entries(from) } else { self.cut(from) };
+                *next = from;
+                *waiting = true;
+                self.send_append(id, cut);
+            }
+            ProgressState::Stream { next, .. } if next.previous() >= base => self.stream(id, peer),
+            ProgressState::Probe { .. } | ProgressState::Stream { .. } => {
+                peer.flow = ProgressState::Snapshot;
+                self.outbox.request_snapshot(id, matched);
+            }
+        }
+    }
+
+    /// Fills the window; if there is nothing to send, tells what is newly committed. Evicted entries are sent by `fetch`.
+    fn stream(&mut self, id: NodeId, peer: &mut Progress) {
+        let ProgressState::Stream { next, inflight, .. } = &mut peer.flow else {
+            return;
+        };
+        let held = self.log.held_from().index.next()..=self.log.last().index;
+        while held.contains(next) && inflight.has_room(self.config.window_weight, self.config.window_messages) {
+            let cut = self.cut(*next);
+            *next = Index(next.0 + cut.entries.len() as u64);
+            inflight.sent(next.previous(), cut.weight);
+            peer.commit_told = self.commit.index.min(next.previous());
+            self.send_append(id, cut);
+        }
+        if peer.commit_told < self.commit.index && *next > self.commit.index {
+            peer.commit_told = self.commit.index;
+            self.send(id, Message::Commit { commit: self.commit });
+        }
+    }
+
+    /// The entries from `from` on, as many as one append may carry.
+    fn cut(&mut self, from: Index) -> AppendBatch<P> {
+        if let Some(newest) = self.newest.as_ref().filter(|newest| newest.from == from) {
+            return newest.clone();
+        }
+        let (entries, weight) = self.log.slice(from, self.config.max_append_weight);
+        let cut = AppendBatch { entries, weight, ..self.no_entries(from) };
+        self.newest = Some(cut.clone());
+        cut
+    }
+
+    /// Nothing but the question whether what stands before `from` is there.
+    fn no_entries(&self, from: Index) -> AppendBatch<P> {
+        let previous = self.log.id_at(from.previous()).expect("checked against the base");
+        AppendBatch { from, previous, entries: Entries::none(), weight: 0 }
+    }
+
+    fn send_append(&mut self, to: NodeId, cut: AppendBatch<P>) {
+        let AppendBatch { previous, entries, .. } = cut;
+        self.send(to, Message::AppendEntries { previous, entries, commit: self.commit.index });
+    }
+
+    fn send(&mut self, to: NodeId, message: Message<P>) {
+        let envelope = Envelope { from: self.config.id, to, term: self.term, message };
+        self.outbox.send(envelope);
+    }
+}

@@ -1,0 +1,258 @@
+//! Persistent state (thesis §3.8), and the one function that applies a write to it.
+//!
+//! Recovery folds the records it finds, the simulated disk folds what became durable, and the tests compare
+//! the result with what the core believes. Everything here came from a file: nothing panics.
+
+use std::fmt::{self, Display, Formatter};
+
+use crate::interface::effects::{Fetch, Write};
+use crate::storage::evicted::Evicted;
+use crate::types::basic::{Ballot, Body, Entry, Index, LogId, Payload, SnapshotMeta};
+use crate::types::entries::{Entries, fitting};
+use crate::types::membership::Membership;
+use crate::types::spans::Spans;
+
+/// The durable part of a member.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Recovered<P> {
+    /// The newest ballot.
+    pub ballot: Ballot,
+    /// Where the log starts.
+    pub base: SnapshotMeta,
+    /// The first entries behind the base, which stay on the disk.
+    pub evicted: Evicted,
+    /// The memberships among those, by place.
+    pub evicted_memberships: Vec<(Index, Membership)>,
+    /// The entries behind the evicted ones.
+    pub entries: Vec<Entry<P>>,
+    /// The snapshot that the driver loaded its state from, if any; the core hands out what comes behind it.
+    /// It may be ahead of the base, even of the whole log, but not behind the base.
+    /// Not part of the fold: the driver sets it before it restores.
+    pub loaded: Option<SnapshotMeta>,
+    /// The newest entry that this member is known to have acknowledged but no longer holds, if its disk was
+    /// damaged. Until it is back, the member does not campaign and votes only for who has it: it may
+    /// not pose as one whose log is shorter. Not part of the fold: recovery sets it.
+    pub missing: Option<LogId>,
+    /// The intact entries in the files of a damaged log. Recovery sets it, for the driver.
+    pub set_aside: Spans,
+    /// The newest membership in those files, if it is committed. Recovery sets it, for the driver.
+    pub set_aside_membership: Option<Membership>,
+    /// An entry that was committed in its own term, or the place before the first one. Recovery sets it, for the driver.
+    pub committed: LogId,
+    /// The first committed entry of each of the last terms, as far as they were saved. Recovery sets it, for the driver.
+    pub term_starts: Vec<LogId>,
+}
+
+/// A record that does not fit behind the ones before it: records are missing or in the wrong order.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Inconsistent {
+    /// The entries of the record do not follow the end of the log.
+    Gap {
+        /// The end of the log.
+        end: LogId,
+        /// What the record expected there.
+        expected: LogId,
+    },
+    /// The entry at this place is of an earlier term than the one before it, or its membership cannot be one.
+    UnsoundEntry(Index),
+    /// The ballot goes back, or changes its vote within a term.
+    BallotWentBack {
+        /// What was durable.
+        from: Ballot,
+        /// What the record says.
+        to: Ballot,
+    },
+    /// The base goes back.
+    BaseWentBack {
+        /// What was durable.
+        from: LogId,
+        /// What the record says.
+        to: LogId,
+    },
+    /// The record cuts below the base, where everything is committed.
+    CutBelowBase {
+        /// The base.
+        base: LogId,
+        /// The first entry to go.
+        cut: Index,
+    },
+}
+
+impl<P> Recovered<P> {
+    /// What an empty disk holds on a member that was founded with `initial`.
+    #[must_use]
+    pub fn empty(initial: Membership) -> Self {
+        Self {
+            ballot: Ballot::default(),
+            base: SnapshotMeta { last: LogId::default(), membership: initial },
+            evicted: Evicted::default(),
+            evicted_memberships: Vec::new(),
+            entries: Vec::new(),
+            loaded: None,
+            missing: None,
+            set_aside: Spans::default(),
+            set_aside_membership: None,
+            committed: LogId::default(),
+            term_starts: Vec::new(),
+        }
+    }
+}
+
+impl<P: Payload> Recovered<P> {
+    /// The last entry.
+    #[must_use]
+    pub fn last(&self) -> LogId {
+        let start = self.held_from();
+        let index = Index(start.index.0 + self.entries.len() as u64);
+        LogId::new(self.entries.last().map_or(start.term, |entry| entry.term), index)
+    }
+
+    /// Evicts the oldest entries, as long as the others weigh `kept` or more.
+    pub fn evict(&mut self, kept: usize) {
+        let mut left: usize = self.entries.iter().map(Entry::weight).sum();
+        let going = self.entries.iter().take_while(|entry| {
+            left -= entry.weight();
+            left >= kept
+        });
+        let count = going.count();
+        for (place, entry) in (self.held_from().index.0 + 1..).zip(self.entries.drain(..count)) {
+            self.evicted.push(LogId::new(entry.term, Index(place)));
+            if let Body::Membership(membership) = entry.body {
+                self.evicted_memberships.push((Index(place), *membership));
+            }
+        }
+    }
+
+    /// The answer to a read, for a driver whose disk is this value. It is empty if `entries` lacks the first entry.
+    #[must_use]
+    pub fn read(&self, fetch: &Fetch) -> Entries<P> {
+        if fetch.first.index <= self.held_from().index {
+            return Entries::none();
+        }
+        let wanted = &self.entries[self.count_to(fetch.first.index.previous())..self.count_to(fetch.last)];
+        wanted[..fitting(wanted.iter(), fetch.weight).0].iter().cloned().collect()
+    }
+
+    /// The membership in force at the end of the log.
+    #[must_use]
+    pub fn membership(&self) -> &Membership {
+        let of_entry = |entry: &'_ Entry<P>| matches!(entry.body, Body::Membership(_));
+        match self.entries.iter().rev().find(|entry| of_entry(entry)).map(|entry| &entry.body) {
+            Some(Body::Membership(membership)) => membership,
+            _ => self.evicted_memberships.last().map_or(&self.base.membership, |(_, membership)| membership),
+        }
+    }
+
+    /// Lets one write take effect.
+    ///
+    /// # Errors
+    /// The write does not fit; nothing was changed.
+    pub fn absorb(&mut self, write: Write<P>) -> Result<(), Inconsistent> {
+        self.fits(&write)?;
+        if let Some(ballot) = write.ballot {
+            self.ballot = ballot;
+        }
+        if write.cut.is_some() || write.base.is_some() {
+            // The log ends at `previous`. That is the new base if nothing stays.
+            let base = write.base.as_ref().unwrap_or(&self.base).last.index;
+            let last = write.previous.index;
+            self.entries.truncate(self.count_to(last));
+            self.entries.drain(..self.count_to(base));
+            self.evicted.keep(base, last);
+            self.evicted_memberships.retain(|(place, _)| base < *place && *place <= last);
+        }
+        if let Some(base) = write.base {
+            self.base = base;
+        }
+        self.entries.extend_from_slice(&write.append);
+        Ok(())
+    }
+
+    fn fits(&self, write: &Write<P>) -> Result<(), Inconsistent> {
+        if let Some(to) = write.ballot {
+            let from = self.ballot;
+            let changed_vote = to.term == from.term && from.vote.is_some() && to.vote != from.vote;
+            if to.term < from.term || changed_vote {
+                return Err(Inconsistent::BallotWentBack { from, to });
+            }
+        }
+        if let Some(cut) = write.cut.filter(|&cut| cut <= self.base.last.index) {
+            return Err(Inconsistent::CutBelowBase { base: self.base.last, cut });
+        }
+        let mut end = write.cut.map_or(self.last(), |cut| self.id_upto(cut.previous()));
+        if let Some(base) = &write.base {
+            if base.last.index < self.base.last.index {
+                return Err(Inconsistent::BaseWentBack { from: self.base.last, to: base.last });
+            }
+            if self.id_upto(base.last.index.min(end.index)) != base.last {
+                end = base.last;
+            }
+        }
+        if end != write.previous {
+            return Err(Inconsistent::Gap { end, expected: write.previous });
+        }
+        let mut last = end;
+        for entry in &write.append {
+            let sound = !matches!(&entry.body, Body::Membership(membership) if membership.validate().is_err());
+            let id = LogId::new(entry.term, last.index.next());
+            if !sound || id.term < last.term {
+                return Err(Inconsistent::UnsoundEntry(id.index));
+            }
+            last = id;
+        }
+        Ok(())
+    }
+
+    /// The entry before `entries`.
+    fn held_from(&self) -> LogId {
+        self.evicted.last().unwrap_or(self.base.last)
+    }
+
+    /// How many of `entries` stand at `index` or before.
+    fn count_to(&self, index: Index) -> usize {
+        usize::try_from(index.ahead_of(self.held_from().index)).unwrap_or(usize::MAX).min(self.entries.len())
+    }
+
+    /// The id of the last entry at `index` or before, or of the base.
+    fn id_upto(&self, index: Index) -> LogId {
+        let index = index.min(self.last().index);
+        if index <= self.base.last.index {
+            return self.base.last;
+        }
+        let evicted = self.evicted.end_of_term(index);
+        LogId::new(evicted.map_or_else(|| self.entries[self.count_to(index) - 1].term, |end| end.term), index)
+    }
+}
+
+impl<P> Default for Recovered<P> {
+    fn default() -> Self {
+        Self::empty(Membership::default())
+    }
+}
+
+impl Display for Inconsistent {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gap { end, expected } => {
+                write!(f, "the log ends at {end}, the record follows {expected}")
+            }
+            Self::UnsoundEntry(index) => {
+                write!(f, "no correct leader appended the entry at {index}")
+            }
+            Self::BallotWentBack { from, to } => {
+                write!(f, "the ballot goes back from {from} to {to}")
+            }
+            Self::BaseWentBack { from, to } => {
+                write!(f, "the start of the log goes back from {from} to {to}")
+            }
+            Self::CutBelowBase { base, cut } => {
+                write!(f, "a cut at {cut} below the start of the log at {base}")
+            }
+        }
+    }
+}
+
+impl std::error::Error for Inconsistent {}
+
+#[cfg(test)]
+mod tests;

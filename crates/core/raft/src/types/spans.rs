@@ -1,0 +1,194 @@
+//! Sets of entries by their ids, without their content. It may not know who holds them.
+//!
+//! An id `index@term` names one entry and all entries before it (Log Matching, thesis §3.5). So the entries of one term form one
+//! chain, and each term begins behind one entry of an earlier term. Whoever knows these beginnings knows the id of every entry
+//! before a given one, whichever disks they come from.
+
+use crate::types::basic::{Index, LogId, Term};
+use crate::types::message::is_valid_id;
+
+/// Consecutive entries of one term.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Span {
+    /// The entry before the first one. Its term is lower if the span begins its term.
+    pub previous: LogId,
+    /// The last one.
+    pub last: LogId,
+}
+
+impl Span {
+    /// The first entry.
+    #[must_use]
+    pub fn first(&self) -> LogId {
+        LogId::new(self.last.term, self.previous.index.next())
+    }
+
+    /// Whether this very entry is in it.
+    #[must_use]
+    pub fn holds(&self, id: LogId) -> bool {
+        (self.first()..=self.last).contains(&id)
+    }
+
+    /// Whether a log can have such entries.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        let Span { previous, last } = *self;
+        is_valid_id(previous) && is_valid_id(last) && previous.index < last.index && previous.term <= last.term
+    }
+}
+
+/// Entries of any number of logs of one ensemble. The spans ascend, and no two of them touch.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
+pub struct Spans(Vec<Span>);
+
+impl Spans {
+    /// Adds entries. A span that is not [valid](Span::is_valid) is left out.
+    pub fn add(&mut self, mut span: Span) {
+        if !span.is_valid() {
+            return;
+        }
+        let before = LogId::new(span.last.term, span.previous.index);
+        let from = self.0.partition_point(|other| other.last < before);
+        let to = self.0.partition_point(|other| LogId::new(other.last.term, other.previous.index) <= span.last);
+        for other in self.0.drain(from..to) {
+            span.previous = if other.previous.index < span.previous.index { other.previous } else { span.previous };
+            span.last = span.last.max(other.last);
+        }
+        self.0.insert(from, span);
+    }
+
+    /// Leaves out the span with this entry.
+    pub fn remove(&mut self, id: LogId) {
+        self.0.retain(|span| !span.holds(id));
+    }
+
+    /// All spans, ascending.
+    #[must_use]
+    pub fn as_slice(&self) -> &[Span] {
+        &self.0
+    }
+
+    /// The most up-to-date entry.
+    #[must_use]
+    pub fn last(&self) -> Option<LogId> {
+        self.0.last().map(|span| span.last)
+    }
+
+    /// The span with this entry, or else the next one.
+    #[must_use]
+    pub fn at_or_after(&self, id: LogId) -> Option<Span> {
+        self.0.get(self.0.partition_point(|span| span.last < id)).copied()
+    }
+
+    /// The span with this very entry.
+    #[must_use]
+    pub fn holding(&self, id: LogId) -> Option<Span> {
+        self.at_or_after(id).filter(|span| span.holds(id))
+    }
+
+    /// The entry behind which a term begins.
+    fn before_term(&self, term: Term) -> Option<LogId> {
+        let first = self.at_or_after(LogId::new(term, Index::ZERO))?;
+        (first.last.term == term && first.previous.term < term).then_some(first.previous)
+    }
+
+    /// The next entries of one term on the way from `end` to `target`, whether or not they are in this set.
+    ///
+    /// `None` if `end` is not before `target` in its log, or the beginning of a term between them is unknown.
+    #[must_use]
+    pub fn next_toward(&self, end: LogId, target: LogId) -> Option<Span> {
+        let mut last = target;
+        while last.index > end.index && last.term >= end.term {
+            if last.term == end.term || self.before_term(last.term)? == end {
+                return Some(Span { previous: end, last });
+            }
+            last = self.before_term(last.term)?;
+        }
+        None
+    }
+
+    /// The same, but only the first entries of those, as far as they are in this set.
+    #[must_use]
+    pub fn next_held(&self, end: LogId, target: LogId) -> Option<Span> {
+        let next = self.next_toward(end, target)?;
+        Some(Span { last: next.last.min(self.holding(next.first())?.last), ..next })
+    }
+
+    /// How far this set continues a log that ends at `end`, on the way to `target`.
+    #[must_use]
+    pub fn reach(&self, mut end: LogId, target: LogId) -> LogId {
+        while let Some(next) = self.next_held(end, target) {
+            end = next.last;
+        }
+        end
+    }
+
+    /// The first places from `first` to `last` at which this set has no entry of any term.
+    #[must_use]
+    pub fn first_gap(&self, mut first: Index, last: Index) -> Option<(Index, Index)> {
+        let mut places: Vec<_> = self.0.iter().map(|span| (span.previous.index, span.last.index)).collect();
+        places.sort_unstable();
+        for (before, end) in places {
+            if before >= first {
+                return (first <= last).then_some((first, before.min(last)));
+            }
+            first = first.max(end.next());
+        }
+        (first <= last).then_some((first, last))
+    }
+}
+
+impl Extend<Span> for Spans {
+    fn extend<T: IntoIterator<Item = Span>>(&mut self, spans: T) {
+        spans.into_iter().for_each(|span| self.add(span));
+    }
+}
+
+impl FromIterator<Span> for Spans {
+    fn from_iter<T: IntoIterator<Item = Span>>(spans: T) -> Self {
+        let mut all = Spans::default();
+        all.extend(spans);
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(term: u64, index: u64) -> LogId {
+        LogId::new(Term(term), Index(index))
+    }
+
+    fn spans(ends: &[(LogId, LogId)]) -> Spans {
+        ends.iter().map(|&(previous, last)| Span { previous, last }).collect()
+    }
+
+    #[test]
+    fn spans_of_one_term_that_touch_become_one() {
+        let parts = [(id(1, 6), id(1, 8)), (id(1, 4), id(2, 7)), (id(0, 0), id(1, 3)), (id(1, 3), id(1, 6))];
+        assert_eq!(spans(&parts), spans(&[(id(0, 0), id(1, 8)), (id(1, 4), id(2, 7))]));
+        assert_eq!(spans(&parts).as_slice().len(), 2);
+        assert_eq!(spans(&[(id(1, 4), id(1, 4)), (id(2, 1), id(1, 4))]), Spans::default());
+    }
+
+    #[test]
+    fn the_way_to_an_entry_leaves_out_what_a_later_leader_has_cut() {
+        let known = spans(&[(id(0, 0), id(1, 8)), (id(1, 6), id(2, 9)), (id(1, 4), id(3, 7))]);
+        assert_eq!(known.next_held(id(0, 0), id(3, 7)), Some(Span { previous: id(0, 0), last: id(1, 4) }));
+        assert_eq!(known.reach(id(0, 0), id(3, 7)), id(3, 7));
+        assert_eq!(known.reach(id(0, 0), id(2, 9)), id(2, 9));
+        assert_eq!(known.next_toward(id(1, 5), id(3, 7)), None, "entry 5 of term 1 is in another log");
+    }
+
+    #[test]
+    fn a_hole_ends_the_way_and_a_lost_beginning_of_a_term_hides_it() {
+        let holed = spans(&[(id(0, 0), id(1, 2)), (id(1, 4), id(1, 6))]);
+        assert_eq!(holed.reach(id(0, 0), id(1, 6)), id(1, 2));
+        assert_eq!(holed.first_gap(Index(1), Index(6)), Some((Index(3), Index(4))));
+        assert_eq!(holed.first_gap(Index(5), Index(6)), None);
+        assert_eq!(holed.first_gap(Index(5), Index(8)), Some((Index(7), Index(8))));
+        let hidden = spans(&[(id(0, 0), id(1, 4)), (id(2, 5), id(2, 6))]);
+        assert_eq!(hidden.next_toward(id(0, 0), id(2, 6)), None, "term 2 may begin behind any entry of term 1");
+    }
+}
