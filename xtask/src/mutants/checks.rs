@@ -67,7 +67,7 @@ impl Checks {
     /// The seeded walker, until a seed notices something.
     pub(super) async fn walker(&self, mutant: Option<&str>, seeds: u64) -> anyhow::Result<Verdict> {
         let mut command = self.command(&self.tests, mutant);
-        command.arg("tests::walker::whatever").env("CONCLAVE_RAFT_SEEDS", seeds.to_string());
+        command.arg("tests::walker::the_ensemble_is_safe").env("CONCLAVE_RAFT_SEEDS", seeds.to_string());
         self.judge(&mut command, noticed_by_walker).await
     }
 

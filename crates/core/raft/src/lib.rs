@@ -1,83 +1,85 @@
 //! The Raft consensus core, as a plain value.
 //!
-//! A handful of members keep copies of one log. They agree on every entry of it although messages are lost,
-//! repeated and reordered, processes die and come back, and disks take their time. [`Raft`] is one such
-//! member: [`step`](Raft::step) tells it that something happened ([`Input`]), [`drain`](Raft::drain) takes
-//! what follows from it ([`Effects`]). It has no clock, no thread, no file, no socket, no randomness and no
-//! logger, and it can be cloned, compared and hashed. So the very code that runs in production is also
-//! simulated, walked at random and model-checked.
+//! A few members keep copies of one log. They must agree on every entry, although the network loses, repeats and
+//! reorders messages, processes crash, and disks are slow. [`Raft`] is one member. [`step`](Raft::step) gives it an
+//! [`Input`], and [`drain`](Raft::drain) takes the resulting [`Effects`].
+//!
+//! The crate has no dependency, clock, thread, I/O or source of randomness. A member can be cloned, compared and
+//! hashed, so the simulator and the model checker run the production code.
+//!
+//! # Terms
+//!
+//! - The *driver* is the caller. It owns the disk, the network, the clock and the state machine.
+//! - The *ballot* is the persistent term and vote.
+//! - `5@2` is the entry with index 5, created by the leader of term 2.
+//! - The *base* is the last compacted entry. The log starts after it. A *cut* truncates the end of the log.
+//! - The *weight* of an entry is its approximate size in bytes.
+//! - A *ticket* numbers a disk write. A *tag* identifies a request of the driver.
+//! - Section numbers refer to the *thesis*: Diego Ongaro, "Consensus: Bridging Theory and Practice", Stanford, 2014.
 //!
 //! # The protocol
 //!
-//! Section numbers in this crate refer to the *thesis*: Diego Ongaro, "Consensus: Bridging Theory and Practice", Stanford, 2014.
+//! **Terms and leaders** (§3.3). Each term has at most one leader, because a leader needs a majority and each member
+//! votes once per term. Only leaders create entries.
 //!
-//! **Terms and leaders** (§3.3). Time is cut into *terms*. Each has at most one leader, elected by a majority, for a
-//! member votes once a term and writes its vote down before it says so. All entries come from leaders and
-//! flow one way, from the leader to the others; an entry is known by its place and the term of the leader
-//! that made it, `index@term`.
+//! **Elections** (§3.4). A member that loses its leader first asks whether it would be elected (PreVote, §9.6). A voter
+//! refuses if it has contact with a leader, or has a more up-to-date log. If a majority agrees, the member increments
+//! its term and requests real votes. A leader without contact to a majority steps down (CheckQuorum, §6.2).
 //!
-//! **Elections** (§3.4). A member that misses its leader first asks whether it *would* be elected (PreVote, §9.6). So a member
-//! with a bad link or an old log causes no election. A voter refuses if it still hears a leader, or has a more up-to-date log.
-//! If a majority agrees, the member raises the term and sends RequestVote. A member misses its leader after an election timeout
-//! of silence, or at once when the connection breaks. In the second case, only voters that miss the leader too agree. A leader
-//! that hears no majority for an election timeout steps down (CheckQuorum, §6.2).
+//! **Replication** (§3.5, §3.6). The leader writes and sends new entries in parallel. A follower accepts them only
+//! after an entry that it shares with the leader. An entry of the leader's term is *committed* once it is durable on a
+//! majority, and so are all earlier entries. Every later leader has that entry, because it needs a vote from that
+//! majority.
 //!
-//! **Replication** (§3.5, §3.6). The leader appends, writes, and sends at the same time; its own disk counts as one among
-//! others. A follower accepts entries only behind an entry that it shares with the leader, cuts what
-//! conflicts, and acknowledges once its disk has everything. An entry of the leader's own term that a majority
-//! holds durably is *committed*, and with it all before it. It will be in the log of every later leader, for a
-//! majority voted for that leader and nobody in it voted for a shorter log. Committed entries are handed
-//! out to be applied.
+//! **Persistence** (§3.8). Ballot and entries share one sequence of [`Write`]s, so they become durable in order. A vote
+//! or an acknowledgement carries the ticket of the write that it waits for.
 //!
-//! **Writes** (§3.8). The disk is told by numbered [`Write`]s and answers with their numbers. Ballot and entries share
-//! that one stream, so nothing is ever durable in the wrong order. A message that is a promise carries the
-//! number it waits for.
+//! **Reads** (§6.4). The leader allows a read after a majority has confirmed its leadership since the read arrived.
 //!
-//! **ReadIndex** (§6.4). A leader answers a read barrier after it has committed an entry of its term and a majority has
-//! confirmed, after the read came, that it still follows.
+//! **Membership** (§4.3). The membership is an entry, and takes effect when it is appended. A change of voters passes
+//! through a joint membership, which needs majorities of both the old and the new voters.
 //!
-//! **Membership** (§4.3). Who belongs is itself an entry, in force from the moment it is appended. A change of voters
-//! goes through a joint membership in which both the old and the new voters must agree. Newcomers are
-//! learners until they are caught up.
+//! **Leadership transfer** (§3.10). The leader stops accepting proposals, brings its successor up to date, and makes it
+//! campaign at once.
 //!
-//! **Leadership transfer** (§3.10). A leader that is asked to, whose disk has stalled, or that knows a caught-up member of
-//! higher priority, stops taking proposals, brings the successor up to date and tells it to campaign at once.
+//! **Snapshots** (chapter 5). The newest entries are in memory, and the driver reads older ones from the disk. A peer
+//! that needs compacted entries gets a snapshot.
 //!
-//! **Snapshots** (chapter 5). The log is kept from its last compaction on. Its newest entries are in memory, and the driver reads
-//! the others from the disk on request. A peer that needs compacted entries gets a snapshot, which the driver makes, moves and loads.
+//! # Example: one write, with three members
 //!
-//! # Files
+//! ```text
+//! member  input                    effects
+//! n1      Propose(tag, x)          write #7 with 5@2; AppendEntries to n2 and n3
+//! n2      Received(AppendEntries)  write #4 with 5@2; AppendAccepted, to be sent after #4
+//! n1      Written(#7)              none: one copy is no majority
+//! n1      Received(AppendAccepted) apply 5@2 with the tag; Commit to n2 and n3
+//! ```
 //!
-//! | subject | file |
+//! # Folders
+//!
+//! Each folder imports only those above it in this table.
+//!
+//! | folder | content |
 //! |---|---|
-//! | elections: PreVote, RequestVote | `election` |
-//! | AppendEntries, heartbeats, the commit index | `replication` (leader), `follower`, `progress` (flow control) |
-//! | ReadIndex | `read_index` |
-//! | CheckQuorum, leader priorities | `check_quorum` |
-//! | leadership transfer: TimeoutNow | `leader_transfer` |
-//! | joint consensus, learners | `reconfiguration`, `membership`, `quorum` |
-//! | log compaction, InstallSnapshot | `snapshots` |
-//! | repair of lost entries from any disk | `repair`, `spans` |
-//! | `step`, term checks, role changes | `raft`, `roles` |
-//! | the interface: `Ready` is [`Effects`] | `input`, `effects`, `drain`, `message`, `events`, `status`, `accessors`, `types` |
-//! | the log in memory | `log`, `runs`, `entries`, `proposals` |
-//! | entries on the disk alone | `fetch`, `evicted` |
-//! | persistent state: `HardState` is [`Ballot`] | `disk`, `durable` |
-//! | election and heartbeat timers, outside of [`Raft`] | `timers` |
-//! | all invariants at once | `check` |
+//! | `types` | IDs, entries, memberships, quorum arithmetic and messages |
+//! | `interface` | inputs, effects, events and status; the timers that the driver runs |
+//! | `storage` | ballot, log, durability, commit and applied index, with their invariants |
+//! | `volatile` | the role, the progress of peers, pending requests and the outbox |
+//! | `raft` | the protocol, with one file for each concept |
+//! | `testing` | a cluster as a plain value, with checks of the safety properties |
 //!
 //! # Limits
 //!
-//! - No leader leases: every read costs one round of small messages (shared by all reads of a drain).
-//! - No witnesses, no weighted or hierarchical majorities.
-//! - No forwarding of proposals or reads from followers to the leader; the driver does that.
-//! - A member with the longest log that reaches no majority can keep one with a shorter log, which does, from
-//!   being elected, for as long as the links stay so. Raft elects nobody then.
-//! - Quick failover trusts the driver's word that a connection broke. Were it to say so wrongly on a majority
-//!   of members at the same time, a healthy leader would be replaced (by one with all its entries).
-//! - It trusts its peers to follow the protocol. Senseless messages are ignored, never a panic; but a member
-//!   that lies about its log can make the ensemble lose data.
-//! - Repeated proposals are the driver's business: an entry proposed twice is in the log twice.
+//! - No leader leases: every read costs one round of heartbeats, which all reads of a drain share.
+//! - No witnesses, and no weighted or hierarchical majorities.
+//! - The driver forwards proposals and reads from followers to the leader.
+//! - A partial partition can prevent every election: the member with the longest log reaches no majority, but its
+//!   refusal blocks the member that does.
+//! - Fast failover trusts the driver's report of a broken connection. Simultaneous false reports on a majority replace
+//!   a healthy leader, without loss of data.
+//! - Peers must follow the protocol. Invalid messages are ignored, but a member that lies about its log can cause data
+//!   loss.
+//! - Proposals are not deduplicated: a payload that is proposed twice is in the log twice.
 
 mod interface;
 mod raft;
@@ -89,14 +91,11 @@ mod tests;
 mod types;
 mod volatile;
 
-pub use interface::effects::{Committed, Effects, Outgoing, TimerReset, Write};
-pub use interface::effects::{Fetch, Reader};
-pub use interface::events::{Cause, ElectionKind, RaftEvent, TallyEnd, TransferCause, Trigger};
-pub use interface::events::{Role, SoftState};
+pub use interface::effects::{Committed, Effects, Fetch, Outgoing, Reader, TimerReset, Write};
+pub use interface::events::{Cause, ElectionKind, RaftEvent, Role, SoftState, TallyEnd, TransferCause, Trigger};
 pub use interface::input::Input;
 pub use interface::refusal::RaftRefusal;
-pub use interface::status::LogPositions;
-pub use interface::status::{FlowStatus, LeaderStatus, PeerStatus, RaftStatus};
+pub use interface::status::{FlowStatus, LeaderStatus, LogPositions, PeerStatus, RaftStatus};
 pub use interface::timers::{TimerEvent, TimerSettings, Timers};
 pub use raft::Raft;
 pub use storage::disk::{Inconsistent, Recovered};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What lies in a folder.
+/// The paths in a folder.
 fn listed(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).expect("a readable folder");
     entries.map(|entry| entry.expect("a readable folder").path()).collect()
@@ -23,7 +23,7 @@ fn functions(folder: &Path, found: &mut BTreeSet<String>) {
     }
 }
 
-/// What a line of the table says to show its rule: the names in backticks of its last cell.
+/// The scripts and tests of a table row: the names in backticks of its last cell.
 fn shown_by(row: &str) -> Vec<&str> {
     let cell = row.trim_end().trim_end_matches('|').rsplit('|').next().unwrap_or_default();
     cell.split('`').skip(1).step_by(2).collect()
@@ -51,6 +51,6 @@ fn every_rule_names_its_scripts_and_every_script_has_its_rule() {
         }
     }
     assert!(rules > 30, "only {rules} rules were found");
-    let homeless: Vec<&String> = scripts.difference(&named).collect();
-    assert!(homeless.is_empty(), "no rule in rules.md names these scripts: {homeless:#?}");
+    let unlisted: Vec<&String> = scripts.difference(&named).collect();
+    assert!(unlisted.is_empty(), "no rule in rules.md names these scripts: {unlisted:#?}");
 }

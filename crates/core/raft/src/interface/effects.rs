@@ -1,13 +1,11 @@
 //! Effects: the messages, writes and committed entries since the last drain. Other Raft libraries call this `Ready`.
 //!
-//! The driver's loop, in full:
+//! The driver's whole loop:
 //!
-//! 1. `step` every input that waits, then `drain`.
-//! 2. Hand `write` to the disk. Send each of `send` as soon as every write up to its `after` is durable.
-//! 3. Serve everything else, in any order.
-//! 4. When the disk is done, `step(Written(ticket))`.
-//!
-//! There is nothing else, and no order between these beyond what is said here.
+//! 1. `step` every waiting input, then `drain`.
+//! 2. Hand `write` to the disk. Send each message of `send` once all writes up to its `after` are durable.
+//! 3. Handle the other fields, in any order unless their comments state one.
+//! 4. When a write is durable, `step(Written(ticket))`.
 
 use crate::interface::events::{RaftEvent, SoftState};
 use crate::interface::refusal::RaftRefusal;
@@ -16,51 +14,50 @@ use crate::types::entries::Entries;
 use crate::types::message::Envelope;
 use crate::types::node_id::NodeId;
 
-/// All that is owed since the last drain.
+/// The work that the driver must do after a drain.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Effects<P> {
     /// At most one write per drain. Writes must reach the disk in the order of their tickets.
     pub write: Option<Write<P>>,
     /// Messages, in order per peer.
     pub send: Vec<Outgoing<P>>,
-    /// An installed snapshot is in force: the state is to be replaced by it before anything of `apply`.
+    /// The last entry of an installed snapshot. That snapshot must replace the state before `apply` is applied.
     pub installed: Option<LogId>,
-    /// Entries that are committed, in order, each exactly once since the start (but for those that
-    /// an installed snapshot covers). They may run ahead of this member's own disk; a snapshot of the state
-    /// may not.
+    /// Committed entries, in order. Each appears once per process, unless a snapshot covers it. They may be applied
+    /// before they are durable on this member, but a snapshot must include only durable entries.
     pub apply: Vec<Committed<P>>,
-    /// Where proposals and changes of membership of this member were appended.
+    /// The index and term at which each proposal or membership change was appended.
     pub proposed: Vec<(Tag, Index, Term)>,
     /// Reads that may be served once the state has applied this index.
     pub reads: Vec<(Tag, Index)>,
-    /// Requests that come to nothing, and why.
+    /// Refused requests, with the reasons.
     pub refused: Vec<(Tag, RaftRefusal)>,
-    /// Transfers that succeeded: the new leader asked for this member's vote, or was heard.
+    /// Successful leadership transfers: the successor has campaigned or leads.
     pub handed_over: Vec<(Tag, NodeId)>,
-    /// Reads of the log on the disk. Report each exactly once, in any order, by [`Input::Fetched`](crate::Input::Fetched).
+    /// Reads of the log on the disk. Report each exactly once, in any order, by
+    /// [`Input::Fetched`](crate::Input::Fetched).
     pub fetch: Vec<Fetch>,
-    /// Peers that need a snapshot: send one that reaches [`Raft::sendable_from`](crate::Raft::sendable_from), out of band, and
-    /// report by [`Input::SnapshotSent`](crate::Input::SnapshotSent).
+    /// Peers that need a snapshot: send one that reaches [`Raft::sendable_from`](crate::Raft::sendable_from), out of
+    /// band, and report by [`Input::SnapshotSent`](crate::Input::SnapshotSent).
     pub snapshots: Vec<NodeId>,
     /// The newest role, term and leader, if any of them changed.
     pub soft_state: Option<SoftState>,
     /// Restart the election timer. For the [`Timers`](crate::Timers).
     pub timer: Option<TimerReset>,
-    /// What happened, for the diary. Decides nothing.
+    /// Events for the diary. They require no action.
     pub events: Vec<RaftEvent>,
 }
 
 /// One record for the disk. Its parts take effect in the order of the fields, all or nothing.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Write<P> {
-    /// Its number.
+    /// The sequence number of the write.
     pub ticket: Ticket,
     /// The new ballot.
     pub ballot: Option<Ballot>,
-    /// Forget this entry and everything behind it.
+    /// Truncate the entry at this index and all later ones.
     pub cut: Option<Index>,
-    /// The log starts behind this entry from now on. What follows the very same entry stays; if the log
-    /// does not hold that entry, all of it goes.
+    /// The new base. Later entries stay if the log holds the base's entry. Otherwise the whole log is discarded.
     pub base: Option<SnapshotMeta>,
     /// The entry that `append` follows: the end of the log once `cut` and `base` have taken effect.
     pub previous: LogId,
@@ -71,34 +68,34 @@ pub struct Write<P> {
 /// A message and the write that it waits for.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Outgoing<P> {
-    /// It may leave once this write and all before it are durable; [`Ticket::NONE`] is at once.
+    /// Send the message once this write and all earlier ones are durable. [`Ticket::NONE`] means at once.
     pub after: Ticket,
     /// The message.
     pub envelope: Envelope<P>,
 }
 
-/// An entry that is decided for ever.
+/// A committed entry, to be applied.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Committed<P> {
-    /// Its place.
+    /// The entry's index.
     pub index: Index,
-    /// Its term.
+    /// The entry's term.
     pub term: Term,
-    /// What it says.
+    /// The entry's content.
     pub body: Body<P>,
-    /// The tag under which this member proposed it, if it did and was not restarted since. A change of voters carries its
-    /// tag on the settled membership that completes it, whichever leader appended that.
+    /// The tag under which this member proposed it, if it did and was not restarted since. A change of voters carries
+    /// its tag on the settled membership that completes it, whichever leader appended that.
     pub tag: Option<Tag>,
 }
 
 /// How the election timer is to be restarted.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum TimerReset {
-    /// With the normal random timeout, and the leader's silence counted anew.
+    /// Use the normal random timeout, and restart the timer for leader stickiness.
     Election,
-    /// With the short random delay: there is evidence that no leader is left.
+    /// Use a short random delay, because there is probably no leader.
     Quick,
-    /// With a short random delay that doubles each time in a row: two candidates split the vote.
+    /// Use a short random delay after a split vote. Its limit doubles with each consecutive split.
     Split,
 }
 
@@ -107,26 +104,26 @@ pub enum TimerReset {
 pub enum Reader {
     /// The entries are handed out to apply.
     Apply,
-    /// They are sent to this peer.
+    /// The leader replicates the entries to this peer.
     Peer(NodeId),
-    /// The driver needs them itself.
+    /// The driver needs the entries itself.
     Driver,
-    /// The driver sends them to this peer, which repairs its log.
+    /// The driver sends the entries to this peer, which repairs its log.
     Repair(NodeId),
-    /// They are in the files of a damaged log, and repair the log of this member or peer.
+    /// The entries come from the files of a damaged log, and repair the log of the named member.
     SetAside(NodeId),
 }
 
-/// A read of durable entries, all of one term. Any first part of them is an answer.
+/// A request to read durable entries of one term. The driver may return any prefix of them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Fetch {
-    /// Its purpose.
+    /// The purpose of the read.
     pub reader: Reader,
     /// The first entry.
     pub first: LogId,
-    /// The last entry that is of use.
+    /// The index of the last wanted entry.
     pub last: Index,
-    /// The read ends once the entries weigh this much.
+    /// The size limit of the read, in bytes.
     pub weight: usize,
 }
 
@@ -151,7 +148,7 @@ impl<P> Default for Effects<P> {
 }
 
 impl<P> Effects<P> {
-    /// Whether nothing at all is owed.
+    /// Whether the driver has nothing to do.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let Self { write, send, installed, apply, proposed, reads, fetch, .. } = self;

@@ -1,7 +1,6 @@
-//! Events and their causes: the facts of the election diary, and their text.
+//! Events for the election diary, with their causes and their text.
 //!
-//! No numbers of time stand here, for the core has no clock; the driver knows when it drained them, when
-//! the last heartbeat came and when a connection broke, and adds that. Nothing here is ever decided upon.
+//! Events carry no times, because the core has no clock. The driver adds them.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -11,70 +10,70 @@ use crate::types::membership::Membership;
 use crate::types::message::VoteRefusal;
 use crate::types::node_id::NodeId;
 
-/// Why a member stands where it stands.
+/// The cause of a change of role, term or leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Cause {
-    /// It was just started.
+    /// The member has started.
     Started,
-    /// It campaigns.
+    /// The member began a pre-vote or an election.
     Campaigns(Trigger),
-    /// It was elected.
+    /// The member won an election.
     Elected {
         /// Why there was an election.
         trigger: Trigger,
-        /// How many voted for it, itself included.
+        /// The number of votes, including its own.
         votes: usize,
-        /// Of how many voters.
+        /// The number of voters.
         voters: usize,
     },
-    /// It heard from the leader of its term.
+    /// A message from the leader arrived.
     HeardLeader(NodeId),
-    /// A member spoke of a later term.
+    /// A message with a later term arrived.
     HigherTerm {
-        /// Who did.
+        /// The sender.
         from: NodeId,
-        /// Which term.
+        /// The sender's term.
         term: Term,
     },
     /// An installed snapshot ends in a later term.
     SnapshotOfLaterTerm(Term),
-    /// It led, and too few answered for an election timeout.
+    /// The leader stepped down, because no majority responded for an election timeout.
     LostMajority {
-        /// How many voters were heard, itself included.
+        /// The number of voters that responded, including the leader.
         heard: usize,
-        /// Of how many.
+        /// The number of voters.
         voters: usize,
     },
-    /// It led, and its entries reached no majority.
+    /// The leader stepped down, because its entries reached no majority.
     ReplicationStalled,
-    /// It led, and the one to whom it handed over took over.
+    /// A leadership transfer succeeded.
     HandedOver {
-        /// To whom.
+        /// The successor.
         to: NodeId,
-        /// Why.
+        /// The reason for the transfer.
         why: TransferCause,
     },
-    /// It led, and the ensemble's members decided to go on without it.
+    /// The leader's removal from the voters was committed.
     Removed,
-    /// It asked for pre-votes, and too many said no.
+    /// Too many voters refused the pre-vote.
     PreVoteFailed,
-    /// It asked for votes, and too many said no.
+    /// Too many voters refused their vote.
     ElectionLost,
-    /// It asked for pre-votes, and somebody else was first to ask for its vote.
+    /// The member abandoned its pre-vote, and voted for another candidate.
     Voted {
-        /// Who got it.
+        /// That candidate.
         to: NodeId,
     },
-    /// The membership changed what it is (a learner became a voter, or the reverse).
+    /// A learner became a voter, or the reverse.
     MembershipChanged,
 }
 
 /// Why a member campaigns.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Trigger {
-    /// Its election timer ran out.
+    /// The election timer fired.
     TimedOut {
-        /// The leader it had not heard from.
+        /// The silent leader, if one was known.
         leader: Option<NodeId>,
     },
     /// The connection to the leader broke.
@@ -82,21 +81,21 @@ pub enum Trigger {
         /// That leader.
         leader: NodeId,
     },
-    /// The leader asked it to take over.
+    /// The leader sent TimeoutNow.
     Transfer {
         /// That leader.
         from: NodeId,
     },
-    /// It led until just now, had to give up its term, and nobody else leads.
+    /// The member lost its leadership to a later term that has no known leader.
     Deposed,
-    /// It is the only voter.
+    /// The member is the only voter.
     Alone,
 }
 
 /// Why leadership is handed over.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum TransferCause {
-    /// Somebody asked for it.
+    /// The driver requested the transfer.
     Asked,
     /// The leader's disk did not finish a write within an election timeout.
     DiskStalled,
@@ -106,16 +105,16 @@ pub enum TransferCause {
     Removed,
 }
 
-/// Whether an election is a trial or real.
+/// The phase of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ElectionKind {
-    /// Would you vote for me?
+    /// A trial that changes no term and no vote.
     PreVote,
-    /// Vote for me.
+    /// The real election.
     Vote,
 }
 
-/// How a round of asking for votes ended.
+/// The outcome of a pre-vote or an election.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum TallyEnd {
     /// A majority said yes.
@@ -128,123 +127,123 @@ pub enum TallyEnd {
     Overtaken,
 }
 
-/// One thing worth a line in the diary.
+/// An event for the diary.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum RaftEvent {
     /// Role, term or leader changed.
     RoleChanged(SoftState),
-    /// This member said yes to a candidate.
+    /// This member granted a pre-vote or a vote.
     Granted {
-        /// A trial or real.
+        /// Pre-vote or vote.
         kind: ElectionKind,
-        /// To whom.
+        /// The candidate.
         to: NodeId,
-        /// In which term the candidate would lead.
+        /// The term that the candidate wants to lead.
         term: Term,
     },
-    /// This member said no to a candidate.
+    /// This member refused a pre-vote or a vote.
     Refused {
-        /// A trial or real.
+        /// Pre-vote or vote.
         kind: ElectionKind,
-        /// To whom.
+        /// The candidate.
         to: NodeId,
-        /// In which term the candidate would lead.
+        /// The term that the candidate wants to lead.
         term: Term,
-        /// Why.
+        /// The reason for the transfer.
         why: VoteRefusal,
     },
-    /// This member's own asking for votes ended.
+    /// This member's own pre-vote or election ended.
     Tallied {
-        /// A trial or real.
+        /// Pre-vote or vote.
         kind: ElectionKind,
-        /// In which term it would lead.
+        /// The term that this member wanted to lead.
         term: Term,
-        /// How it ended.
+        /// The outcome.
         end: TallyEnd,
-        /// Who said yes, itself included.
+        /// The voters that agreed, including this member.
         granted: Vec<NodeId>,
-        /// Who said no, and why.
+        /// The voters that refused, with their reasons.
         refused: Vec<(NodeId, VoteRefusal)>,
-        /// Who did not answer.
+        /// The voters that did not respond.
         silent: Vec<NodeId>,
     },
     /// The connection to the leader broke while this member followed it.
     LostLeader(NodeId),
-    /// The leader starts handing over.
+    /// A leadership transfer started.
     TransferStarted {
-        /// To whom.
+        /// The successor.
         to: NodeId,
-        /// Why.
+        /// The reason for the refusal.
         why: TransferCause,
     },
-    /// Handing over came to nothing.
+    /// A leadership transfer failed.
     TransferFailed {
-        /// To whom it should have gone.
+        /// The intended successor.
         to: NodeId,
-        /// Why it was tried.
+        /// The reason for the transfer.
         why: TransferCause,
-        /// Why it failed.
+        /// The reason for the failure.
         because: RaftRefusal,
     },
-    /// The leader's disk did not finish a write within an election timeout, and nobody can take over.
+    /// The leader's disk did not finish a write within an election timeout, and no voter can take over.
     DiskStalled,
     /// A membership is in force here (appended, not yet committed).
     MembershipAppended {
-        /// Where it stands.
+        /// The index of its entry.
         index: Index,
-        /// What it is.
+        /// The new membership.
         membership: Membership,
     },
-    /// A membership that was in force was cut off again, with the entries of a leader that lost.
+    /// An uncommitted membership was truncated from the log.
     MembershipReverted {
-        /// What is in force now.
+        /// The earlier membership, which applies again.
         membership: Membership,
     },
     /// The leader makes caught-up learners voters.
     Promoting(Vec<NodeId>),
-    /// This member needs what only a snapshot holds; or rather, the peer named does.
+    /// A peer needs entries that the leader can send only as a snapshot.
     SnapshotNeeded {
-        /// Who needs one.
+        /// The peer.
         by: NodeId,
-        /// The last place that peer is known to hold.
+        /// The peer's match index.
         matched: Index,
     },
-    /// A snapshot took the place of the log.
+    /// A snapshot that ends at this entry was installed.
     SnapshotInstalled(LogId),
-    /// A peer said something that no correct member says; it was ignored.
+    /// A message violated the protocol, and was ignored.
     InvalidMessage {
-        /// Who said it.
+        /// The sender.
         from: NodeId,
     },
     /// The entries that this member's disk had lost are back.
     Repaired(LogId),
 }
 
-/// What a member is, in one word.
+/// The role of a member.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Role {
-    /// Receives everything, decides nothing.
+    /// Receives the log, but has no vote.
     Learner,
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks whether an election could be won, before it disturbs anybody.
+    /// Requests pre-votes, without changing its term.
     PreCandidate,
     /// Asks for votes.
     Candidate,
-    /// Leads.
+    /// Accepts proposals, and replicates them.
     Leader,
 }
 
-/// Where a member stands, and why.
+/// The role, term and leader of a member.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct SoftState {
-    /// Its role.
+    /// The member's role.
     pub role: Role,
-    /// Its term.
+    /// The member's term.
     pub term: Term,
     /// The leader of that term, if known.
     pub leader: Option<NodeId>,
-    /// Why this is so.
+    /// The cause of the last change.
     pub cause: Cause,
 }
 

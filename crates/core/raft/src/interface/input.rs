@@ -8,20 +8,18 @@ use crate::types::message::Envelope;
 use crate::types::node_id::NodeId;
 use crate::types::spans::Span;
 
-/// One thing that happened. Each can come at any moment and in any role.
+/// An event or a request. Each is allowed at any moment and in any role.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Input<P> {
-    /// The election timer ran out. A follower campaigns; a leader asks itself whether a majority still
-    /// answers, and does its other slow duties.
+    /// The election timer fired. A follower campaigns, and a leader runs CheckQuorum and its other periodic checks.
     ElectionTimeout,
-    /// For the shortest election timeout there was no leader: others may be helped to campaign.
+    /// No leader's message arrived for the minimum election timeout, so the member may vote for other candidates.
     LeaderSilent,
     /// The heartbeat timer ran out.
     HeartbeatTimeout,
-    /// A peer says something. Any content is survived.
+    /// A message arrived. No content causes a panic.
     Received(Envelope<P>),
-    /// The connection to this peer broke: evidence that it may have died, and the end of whatever was under
-    /// way to it.
+    /// The connection to this peer broke. The peer may have crashed, and messages in flight count as lost.
     ConnectionLost(NodeId),
     /// There is a connection to this peer again.
     Connected(NodeId),
@@ -30,42 +28,41 @@ pub enum Input<P> {
     /// Append this payload as one entry. Answered in [`Effects::proposed`](crate::Effects::proposed) or
     /// [`Effects::refused`](crate::Effects::refused).
     Propose(Tag, P),
-    /// Change to this membership. Answered like a proposal: a change of voters when the settled membership that completes
-    /// it is committed, so from then on whoever left counts no more. It can no longer be lost once its joint membership
-    /// is committed, whoever leads then.
+    /// Change to this membership. The reply is that of a proposal. For a change of voters, it comes when the settled
+    /// membership is committed, so removed members may then be switched off.
     Reconfigure(Tag, Membership),
     /// A linearizable read barrier. Answered in [`Effects::reads`](crate::Effects::reads).
     ReadIndex(Tag),
-    /// Hand leadership over: to this voter, or to whoever is best placed. Answered in
+    /// Transfer leadership to this voter, or else to the best successor. Answered in
     /// [`Effects::handed_over`](crate::Effects::handed_over).
     TransferLeader(Tag, Option<NodeId>),
-    /// To a leader: this peer had better not lead at present, for a reason that the driver knows, or that is over (`false`).
-    /// It is not handed leadership for its priority then, nor before others if anybody will do; who is named in a transfer
-    /// gets it. A new leader takes all for fit.
+    /// Mark a peer as unfit to lead, or as fit again (`false`). The leader ignores the priority of an unfit peer, and
+    /// ranks it last as a successor. A transfer that names the peer still works. A new leader considers all peers fit.
     Unfit(NodeId, bool),
-    /// To a leader: the driver finds that its entries reach no majority, although heartbeats do. It steps down.
+    /// The leader's entries reach no majority, although its heartbeats do. The leader steps down.
     ReplicationStalled,
-    /// This durable snapshot of the state covers the beginning of the log; forget those entries, in memory and on the disk.
-    /// Ignored beyond what was handed out to apply.
+    /// Discard the entries that this durable snapshot covers, in memory and on the disk. Ignored beyond the applied
+    /// index.
     Compact(SnapshotMeta),
-    /// Evict the entries up to here from memory; they are fetched when they are needed. Ignored beyond what is durable here, and
-    /// on a leader beyond what was handed out to apply.
+    /// Evict the entries up to this index from memory. Only durable entries are evicted, and on a leader only applied
+    /// ones.
     Forget(Index),
-    /// The result of a read that [`Effects::fetch`](crate::Effects::fetch) asked for; no entries if it failed. A peer gets a
-    /// snapshot then. Entries that are not applied yet are asked for again: if they stay unreadable, the driver must stop.
+    /// The result of a read in [`Effects::fetch`](crate::Effects::fetch), without entries if it failed. After a
+    /// failure, a peer gets a snapshot, but entries to apply are requested again. If those stay unreadable, the driver
+    /// must stop.
     Fetched(Fetch, Entries<P>),
-    /// The first entries of a span that this member has lost. The span comes from [`Spans::next_toward`](crate::Spans::next_toward),
-    /// on the way to [`Raft::missing`](crate::Raft::missing). Ignored unless the log ends before it.
+    /// The first entries of a span that this member has lost. The span comes from
+    /// [`Spans::next_toward`](crate::Spans::next_toward), on the way to [`Raft::missing`](crate::Raft::missing).
+    /// Ignored unless the log ends before it.
     Repair(Span, Entries<P>),
-    /// A snapshot from a peer is received, verified and durable; continue from it. Ignored if this much
-    /// is committed here already.
+    /// Install a peer's snapshot, which the driver has verified and made durable. Ignored up to the commit index.
     InstallSnapshot(SnapshotMeta),
-    /// What became of a snapshot that [`Effects::snapshots`](crate::Effects::snapshots) asked for.
-    /// The driver reports each exactly once.
+    /// The outcome of a request in [`Effects::snapshots`](crate::Effects::snapshots). The driver reports each exactly
+    /// once.
     SnapshotSent {
-        /// To whom it went.
+        /// The receiver.
         to: NodeId,
-        /// Where it stood.
+        /// The last entry that the snapshot covers.
         at: LogId,
         /// Whether the peer confirmed that it is installed.
         delivered: bool,

@@ -5,51 +5,50 @@ use std::fmt::{self, Display, Formatter};
 use crate::types::membership::InvalidMembership;
 use crate::types::node_id::NodeId;
 
-/// Why a request comes to nothing. Except for [`Covered`](RaftRefusal::Covered), it definitely did not and
-/// will not take effect.
+/// The reason why a request failed. Except for [`Covered`](RaftRefusal::Covered), the request never takes effect.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum RaftRefusal {
     /// This member does not lead, or stopped leading before a read was confirmed.
     NotLeader {
-        /// Who does, as far as known.
+        /// The leader, if known.
         hint: Option<NodeId>,
     },
-    /// Another entry was committed in its place.
+    /// Another entry was committed at the proposal's index.
     Overwritten,
-    /// A snapshot replaced its place in the log: nobody here knows whether it took effect.
+    /// An installed snapshot covers the proposal's index, so the outcome is unknown.
     Covered,
-    /// Too much waits already.
+    /// Too many requests are pending.
     Busy {
-        /// What waits: bytes of uncommitted entries for proposals, a number for reads.
+        /// The bytes of uncommitted entries for a proposal, or the number of pending reads for a read.
         waiting: usize,
         /// The limit: `max_uncommitted_weight` or `max_reads`.
         limit: usize,
     },
-    /// Leadership is just being handed over.
+    /// A leadership transfer is in progress.
     Transferring {
-        /// To whom.
+        /// The successor.
         to: NodeId,
     },
-    /// A change of membership or a transfer before the leader committed an entry of its own term.
+    /// The leader cannot change the membership before it has committed an entry of its term.
     NotReady,
     /// Another change of membership is under way.
     ChangeInFlight,
-    /// The membership asked for cannot be one.
+    /// The requested membership is invalid.
     Invalid(InvalidMembership),
     /// A new voter must come in as a learner and be caught up first.
     NotCaughtUp(NodeId),
-    /// Too few of the voters asked for are alive and caught up: they could not commit anything.
+    /// Too few of the requested voters are in contact and caught up to commit an entry.
     WouldLoseQuorum {
-        /// How many are.
+        /// The number of voters that are in contact and caught up.
         healthy: usize,
-        /// How many it takes.
+        /// The size of a majority.
         needed: usize,
     },
-    /// A transfer to this member, or to anybody if `None`, is not possible: no voter, or out of contact.
+    /// The named successor is not a voter in contact. `None` if the request named no successor, and no peer qualifies.
     NoSuccessor(Option<NodeId>),
     /// The successor did not take over within an election timeout.
     TransferTimedOut {
-        /// Who was to take over.
+        /// The successor.
         to: NodeId,
     },
 }

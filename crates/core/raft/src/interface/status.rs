@@ -1,4 +1,4 @@
-//! Status of a member, for people, metrics and golden files. Nothing decides by it.
+//! The status of a member, for operators, metrics and golden scripts.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -15,35 +15,35 @@ pub struct RaftStatus {
     pub id: NodeId,
     /// Term and vote.
     pub ballot: Ballot,
-    /// Its role.
+    /// The member's role.
     pub role: Role,
-    /// The leader it knows.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Why it stands so.
+    /// The cause of the last change of role, term or leader.
     pub cause: Cause,
-    /// The log starts behind this entry.
+    /// The last compacted entry. The log starts after it.
     pub base: LogId,
     /// The last entry.
     pub last: LogId,
-    /// How far its disk is known to hold this very log.
+    /// The index up to which the current log is known to be durable.
     pub durable: Index,
-    /// How far it knows the log to be committed.
+    /// The commit index.
     pub commit: Index,
-    /// How far entries were handed out to apply.
+    /// The last index that was handed to the driver to apply.
     pub applied: Index,
     /// Writes handed out and not reported durable.
     pub writes_pending: usize,
-    /// Entries lost by its disk and not yet fetched back.
+    /// The last acknowledged entry that a damaged disk lost, until the log is repaired.
     pub missing: Option<LogId>,
     /// The membership in force.
     pub membership: Membership,
-    /// Where that membership stands in the log.
+    /// The index of the entry that holds `membership`.
     pub membership_index: Index,
-    /// What is only known while leading.
+    /// Present only on the leader.
     pub leading: Option<LeaderStatus>,
 }
 
-/// What a leader knows beyond that.
+/// The additional status of a leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct LeaderStatus {
     /// Every other member.
@@ -52,58 +52,58 @@ pub struct LeaderStatus {
     pub reads_waiting: usize,
     /// Bytes of entries not yet committed.
     pub uncommitted_weight: usize,
-    /// To whom leadership is being handed over.
+    /// The successor, during a leadership transfer.
     pub transfer: Option<NodeId>,
 }
 
-/// How a peer is doing, as its leader sees it.
+/// The status of a peer, as the leader sees it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct PeerStatus {
-    /// Its log equals the leader's up to here, durably.
+    /// The index up to which the peer's durable log equals the leader's.
     pub matched: Index,
-    /// How entries flow to it.
+    /// The state of replication to the peer.
     pub flow: FlowStatus,
-    /// Whether it answered anything since the leader last asked itself for a majority, or in the round before.
+    /// Whether the peer responded in the current or the previous CheckQuorum round.
     pub heard: bool,
-    /// For how many rounds in a row it was heard and kept up with the log.
+    /// The number of consecutive CheckQuorum rounds in which the peer responded and kept up with the log.
     pub healthy_rounds: u32,
 }
 
-/// How entries flow to a peer.
+/// The state of replication to a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum FlowStatus {
-    /// Its log is being compared; the next entry to try is named.
+    /// The leader searches for the last entry that both logs share.
     Probe {
         /// The entry to be sent next.
         next: Index,
-        /// Whether an answer is awaited.
+        /// Whether the leader waits for a response.
         waiting: bool,
     },
-    /// Entries stream ahead of the answers.
+    /// The leader sends entries without waiting for responses.
     Stream {
         /// The entry to be sent next.
         next: Index,
-        /// Appends under way.
+        /// The number of appends in flight.
         messages: usize,
-        /// Bytes under way.
+        /// The bytes in flight.
         weight: usize,
     },
-    /// It is being sent a snapshot.
+    /// The driver sends the peer a snapshot.
     Snapshot,
 }
 
-/// Where a member stands in its term and its log, for whoever looks after every step.
+/// The ballot and log positions of a member. They are cheap enough to read after every step.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct LogPositions {
     /// Term and vote.
     pub ballot: Ballot,
-    /// Whether it leads its term.
+    /// Whether the member is the leader.
     pub leads: bool,
-    /// The log starts behind this entry.
+    /// The last compacted entry. The log starts after it.
     pub base: LogId,
-    /// How far entries were handed out to apply.
+    /// The last index that was handed to the driver to apply.
     pub applied: Index,
-    /// How far it knows the log to be committed.
+    /// The commit index.
     pub commit: Index,
     /// The last entry.
     pub last: LogId,

@@ -1,46 +1,41 @@
-//! Election and heartbeat timers, with randomized election timeouts (thesis §3.4). Outside of the core, and the only file here that
-//! knows of time at all.
+//! Election and heartbeat timers, with randomized election timeouts (thesis §3.4). The driver runs them beside the
+//! core.
 //!
-//! A `u64` of nanoseconds since any fixed moment goes in, [`TimerEvent`]s come out. No clock is read and no system
-//! randomness is used: the same seed and the same calls give the same edges, in production as in simulation.
-//! The model checker does without a timer and fires any edge at any moment.
+//! The caller passes the time in nanoseconds since any fixed moment, and gets [`TimerEvent`]s. The same seed and calls
+//! give the same events. The model checker uses no timers, and fires any event at any moment.
 //!
-//! What the timers mean:
-//! - a follower's election timer runs `election_min` to `election_max` at random, from the last word of a
-//!   leader; with evidence of the leader's death, 0 to `quick_max`;
-//! - a candidate's that split the vote runs 0 to `quick_max` as well, and up to twice as long each time that this happens
-//!   again before a leader is heard. For one of two to win, their delays must differ by more than a message takes from one
-//!   to the other, and nobody here knows how long that is;
-//! - a leader's runs exactly `election_min`: it is its time to ask itself for a majority;
-//! - the silence timer runs `election_min` from the last word of a leader;
-//! - heartbeats come every `heartbeat` while leading.
+//! - A follower's election timer fires `election_min` to `election_max` after the leader's last message. After a lost
+//!   connection to the leader, it fires within `quick_max`.
+//! - After a split vote it fires within `quick_max`, and that limit doubles with each further split. One candidate wins
+//!   only if the delays differ by more than the network latency, which is unknown.
+//! - A leader's election timer fires every `election_min`, for CheckQuorum.
+//! - The silence timer fires `election_min` after the leader's last message, and ends leader stickiness.
+//! - A leader's heartbeat timer fires every `heartbeat`.
 //!
-//! A member that was paused must not blame the leader: if the timer is asked later than `heartbeat` after an
-//! election or silence edge was due, it was this process that stood still. Then the edge waits once more for
-//! one `heartbeat`, so that what lies in the sockets is heard first.
+//! A paused process must not suspect the leader. If an election or silence timer is polled more than `heartbeat` late,
+//! it is postponed once by `heartbeat`. The member can then read the messages in its sockets first.
 //!
-//! Where members stand still for longer than an election timeout, every election timeout is longer by an *allowance*
-//! ([`Timers::allow`]). Elections on evidence do not wait for it.
+//! On machines with long pauses, the driver adds an *allowance* to every election timeout ([`Timers::allow`]). The
+//! short delays do not include it.
 
 use crate::interface::effects::{Effects, TimerReset};
 use crate::interface::events::Role;
 use crate::interface::input::Input;
 
-/// How long things take, in nanoseconds. Nothing is required of the values; which are foolish, whoever reads them from a
-/// configuration says.
+/// Timer durations in nanoseconds. Any values are accepted: the caller validates the configuration.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct TimerSettings {
-    /// Between two heartbeats of a leader.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: u64,
-    /// The shortest election timeout; also a leader's time to hear from a majority.
+    /// The shortest election timeout, and the interval of CheckQuorum.
     pub election_min: u64,
     /// The longest election timeout.
     pub election_max: u64,
-    /// The longest delay before an election on evidence, and after a first split vote. The shortest is 0.
+    /// The longest delay of a fast failover, and of the retry after a first split vote. The shortest is 0.
     pub quick_max: u64,
 }
 
-/// A moment that matters to the core.
+/// A timer that has fired.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum TimerEvent {
     /// See [`Input::LeaderSilent`].
@@ -62,15 +57,15 @@ pub struct Timers {
     heartbeat: Option<u64>,
     /// The longest delay after the next split vote.
     split_max: u64,
-    /// How much longer than `timing` says an election timeout is.
+    /// Nanoseconds that are added to each election timeout.
     allowance: u64,
 }
 
-/// When an edge is due, and whether it was put off once because the process stood still.
+/// The time at which a timer fires, and whether a pause of the process has already postponed it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 struct Deadline {
     at: u64,
-    put_off: bool,
+    postponed: bool,
 }
 
 const MILLISECOND: u64 = 1_000_000;
@@ -90,7 +85,7 @@ impl Timers {
     /// The timers of a member that starts at `now`. Different members need different seeds.
     #[must_use]
     pub fn new(timing: TimerSettings, seed: u64, now: u64) -> Self {
-        let election = Deadline { at: now, put_off: false };
+        let election = Deadline { at: now, postponed: false };
         let split_max = timing.quick_max;
         let mut timers = Self {
             timing,
@@ -106,7 +101,7 @@ impl Timers {
         timers
     }
 
-    /// Takes note of what one drain said about role and timer. Call it with every drain, at its time.
+    /// Applies the role change and the timer reset of a drain. Call it after every drain.
     pub fn observe<P>(&mut self, effects: &Effects<P>, now: u64) {
         if let Some(soft_state) = &effects.soft_state {
             if soft_state.leader.is_some() {
@@ -124,19 +119,19 @@ impl Timers {
         }
     }
 
-    /// From now on every election timeout that begins is so much longer than the timing says, in nanoseconds.
+    /// Adds `allowance` nanoseconds to each election timeout that starts from now on.
     pub fn allow(&mut self, allowance: u64) {
         self.allowance = allowance;
     }
 
-    /// When [`due`](Timers::due) wants to be asked next.
+    /// The time at which to call [`due`](Timers::due) next.
     #[must_use]
     pub fn next(&self) -> u64 {
         let silence = self.silence.map_or(u64::MAX, |deadline| deadline.at);
         self.election.at.min(silence).min(self.heartbeat.unwrap_or(u64::MAX))
     }
 
-    /// The next edge that is due at `now`, if any. Ask again until there is none.
+    /// Takes the next event that is due at `now`. Call it until it returns `None`.
     pub fn due(&mut self, now: u64) -> Option<TimerEvent> {
         let heartbeat = self.timing.heartbeat;
         if let Some(silence) = &mut self.silence
@@ -146,7 +141,7 @@ impl Timers {
             return Some(TimerEvent::LeaderSilent);
         }
         if self.election.fires(now, heartbeat) {
-            self.election = Deadline { at: now.saturating_add(self.election_timeout()), put_off: false };
+            self.election = Deadline { at: now.saturating_add(self.election_timeout()), postponed: false };
             return Some(TimerEvent::ElectionTimeout);
         }
         if self.heartbeat.is_some_and(|at| at <= now) {
@@ -160,7 +155,7 @@ impl Timers {
         let wait = match timer {
             TimerReset::Election => {
                 let at = now.saturating_add(self.timing.election_min).saturating_add(self.allowance);
-                self.silence = (!self.leading).then_some(Deadline { at, put_off: false });
+                self.silence = (!self.leading).then_some(Deadline { at, postponed: false });
                 self.election_timeout()
             }
             TimerReset::Quick => self.draw(self.timing.quick_max),
@@ -171,7 +166,7 @@ impl Timers {
                 wait
             }
         };
-        self.election = Deadline { at: now.saturating_add(wait), put_off: false };
+        self.election = Deadline { at: now.saturating_add(wait), postponed: false };
     }
 
     fn election_timeout(&mut self) -> u64 {
@@ -192,13 +187,13 @@ impl Timers {
 }
 
 impl Deadline {
-    /// Whether the edge is due; if this process stood still meanwhile, it is put off once.
+    /// Whether the timer fires now. A timer that is more than `grace` late is postponed once.
     fn fires(&mut self, now: u64, grace: u64) -> bool {
         if self.at > now {
             return false;
         }
-        if !self.put_off && now - self.at > grace {
-            *self = Deadline { at: now.saturating_add(grace), put_off: true };
+        if !self.postponed && now - self.at > grace {
+            *self = Deadline { at: now.saturating_add(grace), postponed: true };
             return false;
         }
         true
@@ -206,8 +201,8 @@ impl Deadline {
 }
 
 impl<P> From<TimerEvent> for Input<P> {
-    fn from(edge: TimerEvent) -> Self {
-        match edge {
+    fn from(event: TimerEvent) -> Self {
+        match event {
             TimerEvent::LeaderSilent => Input::LeaderSilent,
             TimerEvent::ElectionTimeout => Input::ElectionTimeout,
             TimerEvent::HeartbeatTimeout => Input::HeartbeatTimeout,

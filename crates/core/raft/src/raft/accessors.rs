@@ -1,4 +1,4 @@
-//! Accessors for the driver, cheaper than a full [`RaftStatus`](crate::RaftStatus). Changes nothing.
+//! Read-only queries for the driver.
 
 use crate::interface::status::{LeaderStatus, LogPositions, RaftStatus};
 use crate::raft::Raft;
@@ -8,7 +8,7 @@ use crate::volatile::progress::Progress;
 use crate::volatile::roles::RoleState;
 
 impl<P: Payload> Raft<P> {
-    /// What this member shows of itself.
+    /// The full status. Unlike the other queries, it copies the membership and the progress of all peers.
     #[must_use]
     pub fn status(&self) -> RaftStatus {
         RaftStatus {
@@ -38,7 +38,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Where this member stands.
+    /// The ballot and log positions of this member.
     #[must_use]
     pub fn positions(&self) -> LogPositions {
         LogPositions {
@@ -69,47 +69,46 @@ impl<P: Payload> Raft<P> {
         self.storage.log().membership()
     }
 
-    /// The entry by which that membership is in force, or the base of the log if it stands there or before: as long as
-    /// it is the same, so is the membership.
+    /// The entry that holds the current membership, or the base if that entry is compacted. The membership changes only
+    /// if this ID does.
     #[must_use]
     pub fn membership_id(&self) -> LogId {
         self.storage.log().id_at(self.storage.log().membership_index()).unwrap_or(self.storage.log().base())
     }
 
-    /// Behind which entry the log is in memory: where its disk begins, or later; see [`Input::Forget`](crate::Input::Forget).
+    /// The index after which all entries are in memory. See [`Input::Forget`](crate::Input::Forget).
     #[must_use]
     pub fn held_from(&self) -> Index {
         self.storage.log().held_from().index
     }
 
-    /// Up to where the disks of all members hold the log, as far as this leader knows. `None` if it does not lead.
+    /// The last index that is known to be durable on all members. `None` unless this member leads.
     #[must_use]
     pub fn held_by_all(&self) -> Option<Index> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         leader.peers.values().map(Progress::matched).chain([self.storage.durable().to()]).min()
     }
 
-    /// How far its disk is known to hold this very log.
+    /// The index up to which the current log is known to be durable on this member.
     #[must_use]
     pub fn durable_to(&self) -> Index {
         self.storage.durable().to()
     }
 
-    /// How far entries were handed out to apply.
+    /// The last index that was handed to the driver to apply.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.storage.applied()
     }
 
-    /// The entries behind `index`, with their places, as far as they are in memory.
+    /// The entries after `index` that are in memory, with their indexes.
     pub fn entries_after(&self, index: Index) -> impl Iterator<Item = (Index, &Entry<P>)> {
         let first = index.max(self.held_from()).next();
         (first.0..=self.storage.log().last().index.0)
-            .filter_map(|place| Some((Index(place), self.storage.log().get(Index(place))?)))
+            .filter_map(|entry_index| Some((Index(entry_index), self.storage.log().get(Index(entry_index))?)))
     }
 
-    /// What a snapshot of the state after entry `index` must carry; `None` if that place is not in the log, or
-    /// was not handed out to apply.
+    /// The metadata for a snapshot at `index`. `None` if that index is before the base, or is not applied yet.
     #[must_use]
     pub fn meta_at(&self, index: Index) -> Option<SnapshotMeta> {
         let last = self.storage.log().id_at(index).filter(|_| index <= self.storage.applied())?;

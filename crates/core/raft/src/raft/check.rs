@@ -1,4 +1,4 @@
-//! The invariants of a member, all at once. Costs the length of the log: for tests and simulations.
+//! A check of all invariants of a member. It scans the whole log, so only tests and simulations call it.
 
 use crate::raft::Raft;
 use crate::types::basic::{Entry, Index, Payload};
@@ -7,21 +7,21 @@ use crate::volatile::progress::Progress;
 use crate::volatile::roles::{Leader, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// Asserts everything that must hold between two steps.
+    /// Asserts the invariants that hold between two steps.
     ///
     /// # Panics
-    /// Something does not hold; the message says what.
+    /// An invariant is violated. The message names it.
     pub fn check(&self) {
         self.storage.check();
         let first = self.proposals.first().unwrap_or(Index(u64::MAX));
-        assert!(first > self.storage.applied(), "the proposal for place {first} was decided and not reported");
+        assert!(first > self.storage.applied(), "the proposal for index {first} was decided and not reported");
         self.check_fetches();
         match &self.role_state {
             RoleState::Follower(follower) => {
-                assert!(follower.leader != Some(self.config.id), "it follows itself");
+                assert!(follower.leader != Some(self.config.id), "a member follows itself");
             }
             RoleState::PreCandidate(candidate) => {
-                assert!(candidate.granted.contains(&self.config.id), "a pre-candidate is for itself");
+                assert!(candidate.granted.contains(&self.config.id), "a pre-candidate grants its own pre-vote");
             }
             RoleState::Candidate(_) => {
                 assert!(self.storage.ballot().vote == Some(self.config.id), "a candidate votes for itself");
@@ -30,7 +30,6 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// What a leader relies on.
     fn check_leader(&self, leader: &Leader) {
         let durable = self.storage.durable().ballot();
         let last = self.storage.log().last().index;
@@ -51,8 +50,9 @@ impl<P: Payload> Raft<P> {
             "{agreed} is agreed, but only {} committed",
             self.storage.commit()
         );
-        let places = self.storage.commit().0 + 1..=last.0;
-        let weight: usize = places.filter_map(|place| self.storage.log().get(Index(place))).map(Entry::weight).sum();
+        let indexes = self.storage.commit().0 + 1..=last.0;
+        let weight: usize =
+            indexes.filter_map(|entry_index| self.storage.log().get(Index(entry_index))).map(Entry::weight).sum();
         assert!(weight == leader.uncommitted_weight, "the uncommitted entries weigh {weight}");
     }
 }

@@ -1,10 +1,10 @@
-//! CheckQuorum (thesis §6.2) and the leader's other checks, once in every shortest election timeout.
+//! CheckQuorum (thesis §6.2) and the leader's other periodic checks.
 //!
-//! A round lasts one election timeout. At its end:
-//! - A leader that heard no majority in the round steps down.
-//! - A leader whose disk worked on one write for the whole round transfers leadership to a member whose disk was faster.
-//! - The leader transfers leadership to a member of higher priority that was healthy for enough rounds. The count restarts after
-//!   each failed transfer, so leadership does not flap.
+//! A *round* lasts one minimum election timeout. At its end:
+//! - The leader steps down if no majority responded during the round.
+//! - If one disk write was pending for the whole round, the leader transfers leadership to a caught-up voter.
+//! - The leader transfers leadership to a voter of higher priority that was healthy for enough rounds. The count
+//!   restarts after a failed transfer, so leadership does not flap.
 
 use crate::interface::events::{Cause, RaftEvent, TransferCause};
 use crate::raft::Raft;
@@ -15,7 +15,7 @@ use crate::volatile::progress::Progress;
 use crate::volatile::roles::{Leader, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// The election timer of a leader ran out.
+    /// Ends a round. On a leader, the election timer triggers this.
     pub(super) fn leader_timeout(&mut self) {
         if !self.check_quorum() {
             return;
@@ -30,7 +30,7 @@ impl<P: Payload> Raft<P> {
         self.transfer_to_preferred();
     }
 
-    /// Steps down unless a majority was heard in this round.
+    /// Returns whether a majority responded in this round, and steps down otherwise.
     fn check_quorum(&mut self) -> bool {
         let own = self.config.id;
         let RoleState::Leader(leader) = &self.role_state else {
@@ -48,7 +48,7 @@ impl<P: Payload> Raft<P> {
         false
     }
 
-    /// Only the driver can tell a slow link from one that carries no entries.
+    /// Steps down because entries reach no majority. Only the driver can distinguish that from a slow link.
     pub(super) fn replication_stalled(&mut self) {
         if self.role_state.leading().is_some() {
             self.become_follower(self.storage.term(), None, Cause::ReplicationStalled);
@@ -62,14 +62,14 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {
             return;
         };
-        // If all disks are slow, each successor would hand over again.
+        // The successor must be caught up. Otherwise leadership would circulate when all disks are slow.
         match self.best_successor().filter(|id| peers.get(id).is_some_and(Progress::is_caught_up)) {
             Some(successor) => self.start_transfer(successor, TransferCause::DiskStalled, None),
             None => self.outbox.event(RaftEvent::DiskStalled),
         }
     }
 
-    /// Hands over to a member of higher priority that has been well for long enough.
+    /// Transfers leadership to a voter of higher priority that has been healthy for `preference_rounds`.
     fn transfer_to_preferred(&mut self) {
         let rounds = self.config.preference_rounds.max(1);
         let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {

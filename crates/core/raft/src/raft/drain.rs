@@ -1,7 +1,7 @@
-//! Output of the core: messages, writes and committed entries are collected at the last moment, so batches form by themselves.
+//! The output of the core. Messages and writes are built only when the driver drains, which batches them.
 //!
-//! However many steps went before, a peer gets its new entries in as few appends as they fit in, a follower
-//! answers its leader once, the disk gets one write, and reads share one round.
+//! After any number of steps, the disk gets one write, and each peer gets as few appends as possible. A follower
+//! acknowledges once, and all new reads share one round.
 
 use crate::interface::effects::{Committed, Effects};
 use crate::raft::Raft;
@@ -9,19 +9,18 @@ use crate::types::basic::{Body, LogId, Payload};
 use crate::types::message::Message;
 use crate::volatile::roles::RoleState;
 
-/// For how many entries there is room at first where more are to be applied.
+/// The largest initial capacity of the list of committed entries.
 const APPLIED_AT_ONCE: usize = 1024;
 
 impl<P: Payload> Raft<P> {
-    /// All that is owed since the last drain.
+    /// Takes all effects since the last drain.
     #[must_use]
     pub fn drain(&mut self) -> Effects<P> {
         self.drain_applying(usize::MAX)
     }
 
-    /// The same, but of the entries that are committed only the next ones, which together weigh at most so much. One is
-    /// handed out however heavy it is, unless there is to be none at all. The rest is owed to the next drain: for a driver that
-    /// has other things to do than to apply a long log.
+    /// Like [`drain`](Raft::drain), but returns at most `most` bytes of committed entries, so that a long backlog does
+    /// not block the driver. Later drains return the rest. The first entry may exceed the limit, unless the limit is 0.
     #[must_use]
     pub fn drain_applying(&mut self, most: usize) -> Effects<P> {
         self.storage.seal();
@@ -34,17 +33,17 @@ impl<P: Payload> Raft<P> {
         self.outbox.take(write, apply, self.storage.durable())
     }
 
-    /// A follower's answers to its leader.
+    /// Queues a follower's responses: one for all heartbeats, and one for all appends.
     fn queue_responses(&mut self) {
         let RoleState::Follower(follower) = &mut self.role_state else {
             return;
         };
         let appended = follower.appended.take();
-        let alive = follower.alive.take();
+        let round_to_confirm = follower.round_to_confirm.take();
         let Some(leader) = follower.leader else {
             return;
         };
-        if let Some(round) = alive {
+        if let Some(round) = round_to_confirm {
             self.send(leader, Message::HeartbeatResponse { round });
         }
         if let Some(matched) = appended {
@@ -52,8 +51,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// What became committed, with the tags of those who proposed it here: as much as weighs at most `most`, but one entry at
-    /// least unless that is nothing. Evicted entries wait for their read.
+    /// Takes up to `most` bytes of committed entries, with the tags of local proposals. It stops at an evicted entry
+    /// that is not fetched yet.
     fn take_committed(&mut self, most: usize) -> Vec<Committed<P>> {
         let count = usize::try_from(self.storage.commit().ahead_of(self.storage.applied())).unwrap_or(usize::MAX);
         if count == 0 || most == 0 {
@@ -72,7 +71,7 @@ impl<P: Payload> Raft<P> {
             self.storage.apply_to(last.index);
         }
         let waits = weight > most || self.storage.applied() < self.held_from();
-        assert!(apply.len() == count || waits, "what is committed and not applied is in the log");
+        assert!(apply.len() == count || waits, "committed entries that are not applied are in the log");
         for committed in &mut apply {
             let tag = self.proposals.resolve(LogId::new(committed.term, committed.index), &mut self.outbox);
             committed.tag = match &committed.body {
@@ -94,7 +93,7 @@ mod tests {
     use crate::types::node_id::NodeId;
 
     #[test]
-    fn a_long_log_is_handed_out_a_part_at_a_time_and_nothing_else_waits_for_it() {
+    fn a_drain_limits_the_bytes_of_committed_entries() {
         let initial = Membership::of_voters([NodeId(1)]);
         let entry = |_| Entry { term: Term(1), body: Body::Command("x".repeat(76)) };
         let ballot = Ballot::unvoted(Term(1));
@@ -102,11 +101,11 @@ mod tests {
             Recovered { ballot, entries: (0..10).map(entry).collect(), ..Recovered::empty(initial.clone()) };
         let mut raft = Raft::restore(Config::new(NodeId(1), initial), recovered);
         raft.step(Input::ElectionTimeout);
-        // Its vote, and then its first entry.
+        // The member writes its vote, and then its no-op.
         while let Some(write) = raft.drain_applying(0).write {
             raft.step(Input::Written(write.ticket));
         }
-        // Each of the ten weighs 100, and what a leader begins with 24.
+        // Each of the ten commands weighs 100 bytes, and the no-op 24.
         let handed_out = [250, 10, 0, 300, usize::MAX, 1].map(|most| raft.drain_applying(most).apply.len());
         assert_eq!(handed_out, [2, 1, 0, 3, 5, 0]);
         assert_eq!(raft.applied(), raft.last().index);

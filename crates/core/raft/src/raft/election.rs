@@ -1,25 +1,41 @@
-//! Leader election (thesis §3.4): PreVote (§9.6), RequestVote, the election restriction (§3.6.1) and disruptive servers (§4.2.3).
+//! Leader election (thesis §3.4), with PreVote (§9.6) and the election restriction (§3.6.1).
 //!
-//! Three rules protect a healthy leader:
-//! - *PreVote.* Before a member raises its term, it asks whether a majority would vote for it.
-//! - *Leader stickiness.* A member that heard a leader within the shortest election timeout refuses PreVote and RequestVote.
-//!   The exceptions are a leadership transfer and a request of that leader itself. A candidate that got the member's vote
-//!   counts as its leader meanwhile.
-//! - *Fast failover.* A member that loses its connection to the leader campaigns at once. A voter grants the request only if it
-//!   lost the connection too, or heard nothing for an election timeout. So one bad link deposes no leader.
+//! When the leader fails, the others must choose one successor that has all committed entries. So a candidate needs the
+//! votes of a majority. Each member votes once per term, and only for a log that is at least as up to date as its own.
+//! Logs are compared by their last term, then by their last index.
 //!
-//! Two rules keep votes honest across crashes. A vote leaves only when it is durable. And a candidate asks for
-//! votes only for a log that is durable: were it to lose its tail in a crash and campaign again in the same
-//! term, old votes would come in for a log it no longer has. Its own ballot may still be on its way to the
-//! disk while it asks, but it does not lead before that is durable.
+//! For example, the leader n1 commits 5@1 together with n2, and crashes. The log of n3 ends at 4@1.
 //!
-//! A leader that removes itself may lose its place while it alone holds the last membership. It cannot campaign then, and the others
-//! may still need its vote. So it does not hold that last membership against them.
+//! ```text
+//! n3 → n2  PreVote, last 4@1              refused: n2 has 5@1; no term changes
+//! n2 → n3  PreVote, last 5@1              granted
+//! n2 → n3  RequestVote, term 2, last 5@1  granted once the vote is durable
+//! n2       leads term 2, and appends the no-op 6@2
+//! ```
 //!
-//! A member whose disk was damaged knows how far it had acknowledged the log, and its ballot survived. It judges a candidate
-//! by that place, not by where its log ends now: so it votes for nobody for whom it would not have voted undamaged, and
-//! whatever it helped to commit is in the log of every leader that it helps to elect. It does not campaign, for it would
-//! vote for a log that lacks what it acknowledged: its own.
+//! # Protecting a healthy leader (§4.2.3)
+//!
+//! - *PreVote.* A member increments its term only after a majority has said that it would vote for it.
+//! - *Leader stickiness.* A member refuses PreVote and RequestVote within the minimum election timeout after a leader's
+//!   message. The exceptions are a leadership transfer and a request from that leader itself. A candidate that got the
+//!   member's vote has the same protection.
+//! - *Fast failover.* A member that loses its connection to the leader campaigns at once. A voter agrees only if it
+//!   lost the connection too, or the leader has timed out. So one bad link deposes no leader.
+//!
+//! # Crashes
+//!
+//! A vote is sent only when it is durable. A candidate requests votes only for a durable log. Otherwise it could lose
+//! entries in a crash, campaign again in the same term, and count delayed votes for the longer log. Its own vote is
+//! written in parallel with the requests, and must be durable before it leads.
+//!
+//! # Special voters
+//!
+//! A leader that removes itself may be deposed while only its log has the final membership. It cannot campaign then,
+//! but the others may need its vote. [`is_outgoing_for`] allows that vote despite the longer log.
+//!
+//! A member with a damaged log still has its ballot and the ID of the last entry that it acknowledged. It compares
+//! candidates with that entry, so it votes as it would without the damage. It does not campaign, because its own log
+//! fails that comparison.
 
 use crate::interface::effects::TimerReset;
 use crate::interface::events::{Cause, ElectionKind, RaftEvent, TallyEnd, Trigger};
@@ -34,26 +50,26 @@ use crate::types::quorum::Outcome;
 use crate::volatile::roles::{Candidate, Follower, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// The election timer ran out.
+    /// Starts a pre-vote, or runs the periodic checks on a leader.
     pub(super) fn election_timeout_elapsed(&mut self) {
         self.age_offer();
         match &self.role_state {
             RoleState::Leader(_) => self.leader_timeout(),
             RoleState::Follower(follower) => {
-                let mut former = Follower { appended: None, alive: None, ..follower.clone() };
+                let mut former = Follower { appended: None, round_to_confirm: None, ..follower.clone() };
                 let trigger = match former {
                     Follower { lost: Some(leader), .. } => Trigger::ConnectionLost { leader },
                     Follower { deposed: true, .. } => Trigger::Deposed,
                     Follower { leader, .. } => Trigger::TimedOut { leader },
                 };
-                // Evidence against a leader that is not known any more hurried nothing: the timer ran its whole time.
+                // A lost connection to an earlier term's leader does not shorten the timer, so a full timeout passed.
                 let is_stale = former.leader.is_none() && former.lost.is_some();
                 former.silent |= matches!(trigger, Trigger::TimedOut { .. }) || is_stale;
                 self.pre_campaign(trigger, former);
             }
             RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate) => {
                 let former = Follower { silent: true, ..candidate.former.clone() };
-                // The first reason stays the reason; but a transfer is good for one election only.
+                // A retry keeps the original trigger, but a transfer overrides leader stickiness only once.
                 let trigger = match candidate.trigger {
                     Trigger::Transfer { .. } => Trigger::TimedOut { leader: former.leader },
                     trigger => trigger,
@@ -64,7 +80,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// No leader was heard for the shortest election timeout.
+    /// Ends leader stickiness, because no leader's message arrived for the minimum election timeout.
     pub(super) fn leader_silent(&mut self) {
         match &mut self.role_state {
             RoleState::Follower(follower) => follower.silent = true,
@@ -75,11 +91,11 @@ impl<P: Payload> Raft<P> {
 
     /// Whether this member may campaign at all.
     fn is_electable(&self) -> bool {
-        let campaigns_end = self.storage.term().next().is_none_or(|term| term == Term(u64::MAX));
-        self.storage.log().membership().is_voter(self.config.id) && self.storage.missing().is_none() && !campaigns_end
+        let terms_exhausted = self.storage.term().next().is_none_or(|term| term == Term(u64::MAX));
+        self.storage.log().membership().is_voter(self.config.id) && self.storage.missing().is_none() && !terms_exhausted
     }
 
-    /// Asks whether an election could be won.
+    /// Starts a pre-vote. If it is lost, the member returns to the state `former`.
     fn pre_campaign(&mut self, trigger: Trigger, former: Follower) {
         self.outbox.reset_timer(TimerReset::Election);
         if !self.is_electable() {
@@ -100,7 +116,7 @@ impl<P: Payload> Raft<P> {
         self.decide();
     }
 
-    /// Asks for votes in a new term.
+    /// Increments the term, and requests votes.
     fn campaign(&mut self, trigger: Trigger) {
         let term = self.storage.term().next().expect("checked before the pre-vote and the transfer");
         self.withdraw_offer(RaftRefusal::NotLeader { hint: None });
@@ -114,22 +130,22 @@ impl<P: Payload> Raft<P> {
         self.send_to_voters(&Message::RequestVote { last, transfer });
     }
 
-    fn send_to_voters(&mut self, question: &Message<P>) {
+    fn send_to_voters(&mut self, request: &Message<P>) {
         for voter in self.storage.log().membership().all_voters() {
             if voter != self.config.id {
-                self.send(voter, question.clone());
+                self.send(voter, request.clone());
             }
         }
     }
 
-    /// The leader asks this member to take over.
+    /// Campaigns without a pre-vote, because the leader transfers leadership to this member.
     pub(super) fn handle_timeout_now(&mut self, leader: NodeId) {
         if self.is_electable() && matches!(self.role_state, RoleState::Follower(_)) {
             self.campaign(Trigger::Transfer { from: leader });
         }
     }
 
-    /// Somebody in term `asked` would like to lead the next one.
+    /// Responds to a member in term `asked` that wants to lead the next term.
     pub(super) fn handle_pre_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
         let refusal = if self.role_state.protects_leader_from(from) {
             Some(VoteRefusal::LeaderAlive(self.leader()))
@@ -139,8 +155,8 @@ impl<P: Payload> Raft<P> {
         if let Some(VoteRefusal::LogBehind { .. }) = refusal
             && !matches!(self.role_state, RoleState::Candidate(_))
         {
-            // Who asks misses the leader as well, and would help this member. A moment ago it may have refused to: then
-            // neither would ask again before a whole timeout is over.
+            // The sender has lost the leader too, and would now vote for this member's better log. It may have refused
+            // a moment ago. Without a quick retry, both would wait for a full timeout.
             self.outbox.reset_timer(TimerReset::Quick);
         }
         if let Some(why) = refusal {
@@ -151,7 +167,7 @@ impl<P: Payload> Raft<P> {
         self.send(from, Message::PreVoteResponse { asked, refusal: None });
     }
 
-    /// Somebody wants this member's vote in the present term.
+    /// Grants or refuses this member's vote in the current term.
     pub(super) fn handle_request_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
         let refusal = match self.storage.ballot().vote {
             Some(other) if other != from => Some(VoteRefusal::VotedFor(other)),
@@ -162,8 +178,8 @@ impl<P: Payload> Raft<P> {
         };
         if let Some(why) = refusal {
             if matches!(self.role_state, RoleState::Candidate(_)) {
-                // Two candidates split the vote: whoever draws the shorter delay wins the next term, if the other hears
-                // of it before its own is over.
+                // The vote is split. The candidate with the shorter random delay wins the next term, if its request
+                // arrives before the other delay ends.
                 self.outbox.reset_timer(TimerReset::Split);
             }
             return self.refuse_vote(from, asked, why);
@@ -172,15 +188,15 @@ impl<P: Payload> Raft<P> {
             self.storage.set_ballot(Ballot { term: self.storage.term(), vote: Some(from) });
             self.outbox.event(RaftEvent::Granted { kind: ElectionKind::Vote, to: from, term: self.storage.term() });
             if matches!(self.role_state, RoleState::PreCandidate(_)) {
-                // It would go on to campaign against the one it has just voted for.
+                // Abandon the pre-vote, or this member would campaign against the candidate that it voted for.
                 self.become_follower(self.storage.term(), self.leader(), Cause::Voted { to: from });
             }
         }
         if let RoleState::Follower(follower) = &mut self.role_state {
-            // A leader may be about to appear: give it the time of one.
+            // The candidate may be about to win, so protect it like a leader for one election timeout.
             let Follower { leader, lost, .. } = *follower;
             let offered = follower.offered.take();
-            *follower = Follower { leader, elects: Some(from), lost, offered, ..Follower::default() };
+            *follower = Follower { leader, voted_for: Some(from), lost, offered, ..Follower::default() };
             self.outbox.reset_timer(TimerReset::Election);
         }
         self.send(from, Message::RequestVoteResponse { asked, refusal: None });
@@ -197,7 +213,7 @@ impl<P: Payload> Raft<P> {
         self.send(to, Message::RequestVoteResponse { asked, refusal: Some(why) });
     }
 
-    /// An answer to a pre-vote that was asked in term `asked`.
+    /// Counts the response to a pre-vote that this member requested in term `asked`.
     pub(super) fn handle_pre_vote_response(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
         let known = self.storage.log().membership().is_voter(from) && asked == self.storage.term();
         if let RoleState::PreCandidate(candidate) = &mut self.role_state
@@ -208,7 +224,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// An answer to a vote that was asked for in term `asked`.
+    /// Counts the response to a RequestVote of term `asked`.
     pub(super) fn handle_vote_response(&mut self, from: NodeId, asked: Term, refusal: Option<VoteRefusal>) {
         let known = self.storage.log().membership().is_voter(from) && asked == self.storage.term();
         if let RoleState::Candidate(candidate) = &mut self.role_state
@@ -219,7 +235,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// A candidate's writes progress: its own vote counts from when it is durable.
+    /// Counts the candidate's own vote, once it is durable.
     pub(super) fn own_vote_written(&mut self) {
         if self.storage.durable().ballot() == self.storage.ballot()
             && let RoleState::Candidate(candidate) = &mut self.role_state
@@ -229,7 +245,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Looks at the answers so far.
+    /// Tallies the responses, and changes the role if the pre-vote or election is decided.
     fn decide(&mut self) {
         let (RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate)) = &self.role_state else {
             return;
@@ -238,10 +254,10 @@ impl<P: Payload> Raft<P> {
         let former = candidate.former.clone();
         let own_vote_counts = candidate.granted.contains(&self.config.id);
         let outcome = quorum::outcome(self.storage.deciding_membership(), |id| candidate.answer(id));
-        let is_trial = matches!(self.role_state, RoleState::PreCandidate(_));
+        let is_pre_vote = matches!(self.role_state, RoleState::PreCandidate(_));
         match outcome {
             Outcome::Open => {}
-            Outcome::Won if is_trial => {
+            Outcome::Won if is_pre_vote => {
                 self.end_election(TallyEnd::Won);
                 self.campaign(trigger);
             }
@@ -254,13 +270,13 @@ impl<P: Payload> Raft<P> {
             Outcome::Won => {}
             Outcome::Lost => {
                 self.end_election(TallyEnd::Lost);
-                let cause = if is_trial { Cause::PreVoteFailed } else { Cause::ElectionLost };
+                let cause = if is_pre_vote { Cause::PreVoteFailed } else { Cause::ElectionLost };
                 self.set_role(RoleState::Follower(former), cause);
             }
         }
     }
 
-    /// Writes down how this member's asking for votes ended.
+    /// Records the result of this member's pre-vote or election in the diary.
     pub(super) fn end_election(&mut self, end: TallyEnd) {
         let (kind, term, candidate) = match &self.role_state {
             RoleState::PreCandidate(candidate) => (ElectionKind::PreVote, self.storage.term().next(), candidate),
@@ -281,34 +297,35 @@ impl<P: Payload> Raft<P> {
     }
 }
 
-/// What speaks against a candidate whose log ends at `asker`. What this member misses lies behind the end of its log.
-fn refusal_by_log<P: Payload>(storage: &Storage<P>, asker: LogId) -> Option<VoteRefusal> {
+/// The election restriction: refuses a candidate whose log is behind this member's, including its lost entries.
+fn refusal_by_log<P: Payload>(storage: &Storage<P>, candidate_last: LogId) -> Option<VoteRefusal> {
     let own = storage.log().last();
     match storage.missing() {
-        Some(missing) if asker < missing => Some(VoteRefusal::Repairing(missing)),
-        _ => (asker < own).then_some(VoteRefusal::LogBehind { asker, own }),
+        Some(missing) if candidate_last < missing => Some(VoteRefusal::Repairing(missing)),
+        _ => (candidate_last < own).then_some(VoteRefusal::LogBehind { asker: candidate_last, own }),
     }
 }
 
-/// What speaks against a candidate's log, except for entries that the new voters alone protect.
-fn refusal_of_candidate<P: Payload>(storage: &Storage<P>, own: NodeId, asker: LogId) -> Option<VoteRefusal> {
-    let refusal = refusal_by_log(storage, asker)?;
-    (!matches!(refusal, VoteRefusal::LogBehind { .. }) || !is_outgoing_for(storage, own, asker)).then_some(refusal)
+/// The election restriction, with the exception for a removed voter.
+fn refusal_of_candidate<P: Payload>(storage: &Storage<P>, own: NodeId, candidate_last: LogId) -> Option<VoteRefusal> {
+    let refusal = refusal_by_log(storage, candidate_last)?;
+    (!matches!(refusal, VoteRefusal::LogBehind { .. }) || !is_outgoing_for(storage, own, candidate_last))
+        .then_some(refusal)
 }
 
-/// Whether this member votes no more, and the candidate's log ends in the joint membership that removes it. The candidate then
-/// needs a majority of the new voters as well, and every later commit needed one too. So those voters protect all that it lacks.
+/// Whether this member is no longer a voter, and the candidate's log ends in the joint membership that removes it.
 ///
-/// - This log holds the settled membership, so the joint one is committed. The candidate has it and all entries before it.
-/// - A later entry is committed by a majority of the new voters, or behind an entry that is. New voters make no exception.
-/// - The member still votes once a term, so two majorities of one term still meet.
-fn is_outgoing_for<P: Payload>(storage: &Storage<P>, own: NodeId, asker: LogId) -> bool {
+/// This member may then vote for a log that is behind its own:
+/// - Its log has the settled membership, so the joint one is committed. The candidate has all entries up to that one.
+/// - Every later commit needed a majority of the new voters. The candidate needs one too, and they make no exception.
+/// - This member still votes once per term, so two majorities of one term still intersect.
+fn is_outgoing_for<P: Payload>(storage: &Storage<P>, own: NodeId, candidate_last: LogId) -> bool {
     if storage.log().membership().is_voter(own)
-        || asker.index < storage.log().base().index
-        || !storage.log().holds(asker)
+        || candidate_last.index < storage.log().base().index
+        || !storage.log().holds(candidate_last)
     {
         return false;
     }
-    let membership = storage.log().membership_at(asker.index);
+    let membership = storage.log().membership_at(candidate_last.index);
     membership.outgoing.contains(&own) && !membership.voters.contains(&own)
 }

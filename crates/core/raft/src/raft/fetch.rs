@@ -1,11 +1,11 @@
-//! Eviction of entries from memory, and their way back from the disk. The driver does the reading.
+//! Eviction of entries from memory, and *fetches*: requests to the driver to read them back from the disk.
 //!
-//! Elections, the comparison of logs and the commit rule need only terms and memberships, which stay in memory. So no decision
+//! Elections, log comparison and the commit rule need only terms and memberships, which stay in memory. So no decision
 //! waits for a read. Invariants:
-//! - **An entry leaves memory only when it is durable here.** A leader also keeps what it has not applied.
-//! - **A fetched entry is used only if the log holds its `index@term` at that moment.** That id names one content for ever. So a
-//!   read may race with a cut, a compaction or a change of leader: its result is right, or it is dropped.
-//! - Each reader has at most one read under way.
+//! - **An entry is evicted only when it is durable on this member.** A leader also keeps its unapplied entries.
+//! - **A fetched entry is used only if the log holds its `index@term` at that moment.** That ID always names the same
+//!   content. So a read may race with a truncation, a compaction or a leader change: its result is correct or dropped.
+//! - Each reader has at most one pending read.
 
 use crate::interface::effects::{Fetch, Reader};
 use crate::raft::Raft;
@@ -23,8 +23,9 @@ impl<P: Payload> Raft<P> {
         self.storage.log().weight() + self.fetches.weight()
     }
 
-    /// The place for [`Input::Forget`](crate::Input::Forget) that leaves the weight `kept` in memory. It leaves up to `lagging` for
-    /// the state and for streaming peers, unless they read from the disk already. `None` if too little would go.
+    /// The index for [`Input::Forget`](crate::Input::Forget) that leaves `kept` bytes in memory. Up to `lagging` bytes
+    /// stay if the state or a streaming peer still needs them, and does not read from the disk already. `None` if too
+    /// little would be evicted.
     #[must_use]
     pub fn evictable(&self, kept: usize, lagging: usize) -> Option<Index> {
         let held_from = self.held_from();
@@ -33,46 +34,47 @@ impl<P: Payload> Raft<P> {
             return None;
         }
         let sent = self.role_state.peers().filter_map(|(_, peer)| peer.sent_to());
-        let used = sent.chain([self.fetched_to()]).filter(|place| *place >= held_from).min();
-        let places = (held_from.0 + 1..=self.eviction_limit().0).map(Index);
-        let going = places.zip(self.storage.log().behind(held_from)).take_while(|(index, entry)| {
+        let used = sent.chain([self.fetched_to()]).filter(|entry_index| *entry_index >= held_from).min();
+        let indexes = (held_from.0 + 1..=self.eviction_limit().0).map(Index);
+        let evicted = indexes.zip(self.storage.log().after(held_from)).take_while(|(index, entry)| {
             left -= entry.weight();
             left >= if used.is_some_and(|used| *index > used) { lagging } else { kept }
         });
-        going.last().map(|(index, _)| index)
+        evicted.last().map(|(index, _)| index)
     }
 
-    /// The entries behind the applied ones, up to the first one that is not in memory.
+    /// The entries after the applied index, up to the first one that is not in memory.
     pub fn unapplied(&self) -> impl Iterator<Item = (Index, &Entry<P>)> {
         let fetched = self.fetches.after(self.storage.applied());
         let end = self.fetched_to();
-        let held =
-            self.storage.log().behind(if end < self.held_from() { self.storage.log().last().index } else { end });
+        let held = self.storage.log().after(if end < self.held_from() { self.storage.log().last().index } else { end });
         (self.storage.applied().0 + 1..).map(Index).zip(fetched.chain(held))
     }
 
-    /// The read for the entries behind `index`. `None` if the next one is in memory, or not in the log.
+    /// The read for the entries after `index`. `None` if the next entry is in memory, or not in the log.
     #[must_use]
     pub fn fetch_after(&self, reader: Reader, index: Index, weight: usize) -> Option<Fetch> {
         let end = self.storage.log().end_of_evicted_term(index.next())?;
         Some(Fetch { reader, first: LogId::new(end.term, index.next()), last: end.index, weight })
     }
 
-    /// Whether the first entry of a read is still on the disk alone. Otherwise a failure of the read means nothing.
+    /// Whether the first entry of `fetch` is still in the log and evicted. Otherwise a failure of the read is
+    /// irrelevant.
     #[must_use]
     pub fn is_current(&self, fetch: &Fetch) -> bool {
         self.storage.log().end_of_evicted_term(fetch.first.index).is_some_and(|end| end.term == fetch.first.term)
     }
 
-    /// The first part of a read's result that the log holds now.
+    /// The prefix of a read's result that matches the current log.
     #[must_use]
     pub fn verified(&self, fetch: &Fetch, entries: &Entries<P>) -> Entries<P> {
         let Some(end) = self.storage.log().end_of_evicted_term(fetch.first.index) else { return Entries::none() };
-        let places = fetch.first.index.0..=fetch.last.min(end.index).0;
-        entries.part(..places.zip(entries).take_while(|(_, entry)| entry.term == end.term).count())
+        let indexes = fetch.first.index.0..=fetch.last.min(end.index).0;
+        entries.part(..indexes.zip(entries).take_while(|(_, entry)| entry.term == end.term).count())
     }
 
-    /// A peer can get the entries behind this place. For earlier ones it needs a snapshot that reaches it.
+    /// The index after which entries can be sent. A peer that lacks earlier ones needs a snapshot that reaches this
+    /// index.
     #[must_use]
     pub fn sendable_from(&self) -> Index {
         self.storage.log().base().index.max(self.fetches.unreadable())
@@ -90,7 +92,7 @@ impl<P: Payload> Raft<P> {
         if leads { self.storage.durable().to().min(self.storage.applied()) } else { self.storage.durable().to() }
     }
 
-    /// The last entry that is applied, or fetched for that.
+    /// The last index that is applied, or buffered to be applied.
     fn fetched_to(&self) -> Index {
         self.fetches.end(self.storage.applied())
     }
@@ -111,7 +113,7 @@ impl<P: Payload> Raft<P> {
                 && *next <= held_from
                 && inflight.has_room(config.window_weight, config.window_messages)
             {
-                // One half of the window travels while the other one is read.
+                // Half of the window is in flight while the other half is read.
                 let weight = (config.window_weight - inflight.weight()).min(config.window_weight / 2);
                 wanted.extend(self.fetch_after(Reader::Peer(id), next.previous(), weight));
             }
@@ -124,7 +126,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// A read has ended. If its result is dropped, the next drain asks for what is needed then.
+    /// Uses the result of a read. If the result is stale, the next drain requests a new read as needed.
     pub(super) fn fetched(&mut self, fetch: &Fetch, entries: &Entries<P>) {
         if !self.fetches.finish(fetch.reader) || !self.is_current(fetch) {
             return;
@@ -133,7 +135,7 @@ impl<P: Payload> Raft<P> {
         let entries = self.verified(fetch, entries);
         match fetch.reader {
             Reader::Peer(_) if entries.is_empty() => {
-                self.fetches.mark_unreadable(self.held_from().min(self.storage.applied()))
+                self.fetches.mark_unreadable(self.held_from().min(self.storage.applied()));
             }
             Reader::Peer(id) => self.send_fetched(id, before, entries),
             Reader::Apply if !entries.is_empty() && before == self.fetched_to() => {
@@ -144,7 +146,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Sends the entries behind `before`, as far as the peer still waits for them and its window has room.
+    /// Sends the fetched entries after `before`, while they are next for the peer and its window has room.
     fn send_fetched(&mut self, to: NodeId, mut before: Index, mut rest: Entries<P>) {
         while !rest.is_empty()
             && let RoleState::Leader(leader) = &mut self.role_state
@@ -153,12 +155,12 @@ impl<P: Payload> Raft<P> {
             && *next == before.next()
             && inflight.has_room(self.config.window_weight, self.config.window_messages)
         {
-            let previous = self.storage.log().id_at(before).expect("the entry behind it is in the log");
+            let previous = self.storage.log().id_at(before).expect("the next entry is in the log");
             let (count, weight) = fitting(rest.iter(), self.config.max_append_weight);
             before = Index(before.0 + count as u64);
             *next = before.next();
             inflight.sent(before, weight);
-            peer.commit_told = self.storage.commit().min(before);
+            peer.commit_sent = self.storage.commit().min(before);
             let append =
                 Message::AppendEntries { previous, entries: rest.part(..count), commit: self.storage.commit() };
             self.send(to, append);

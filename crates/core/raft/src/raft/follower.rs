@@ -1,4 +1,4 @@
-//! Log replication on a follower (thesis §3.5): AppendEntries, heartbeats, and the loss of the leader.
+//! Log replication on a follower (thesis §3.5), and the handling of lost connections. `replication` explains the rules.
 
 use crate::interface::effects::TimerReset;
 use crate::interface::events::{Cause, RaftEvent};
@@ -10,8 +10,8 @@ use crate::types::node_id::NodeId;
 use crate::volatile::roles::{Follower, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// Somebody speaks as the leader of the present term. Whether it can be.
-    pub(super) fn heard_leader(&mut self, from: NodeId) -> bool {
+    /// Accepts `from` as the leader of the current term. Returns `false` if the term is known to have another leader.
+    pub(super) fn accept_leader(&mut self, from: NodeId) -> bool {
         match &mut self.role_state {
             RoleState::Follower(follower) if follower.leader == Some(from) => {
                 follower.silent = false;
@@ -30,7 +30,7 @@ impl<P: Payload> Raft<P> {
                 self.become_follower(self.storage.term(), Some(from), cause);
                 true
             }
-            // A second leader of one term: no correct member says so.
+            // A term has only one leader, so the sender is faulty.
             RoleState::Follower(_) | RoleState::Leader(_) => {
                 self.outbox.event(RaftEvent::InvalidMessage { from });
                 false
@@ -38,7 +38,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The leader sends entries, or asks whether `previous` is here.
+    /// Appends the leader's entries if the log contains `previous`. Otherwise rejects them with a hint.
     pub(super) fn handle_append_entries(
         &mut self,
         leader: NodeId,
@@ -47,7 +47,7 @@ impl<P: Payload> Raft<P> {
         commit: Index,
     ) {
         if previous.index < self.storage.log().base().index {
-            // What stands there is committed, so it is equal; the leader goes on from there.
+            // Committed entries equal the leader's, so the leader can continue after the commit index.
             return self.queue_append_response(self.storage.commit());
         }
         if !self.storage.log().holds(previous) {
@@ -67,9 +67,9 @@ impl<P: Payload> Raft<P> {
         let end = Index(previous.index.0 + entries.len() as u64);
         let spliced = self.storage.splice(previous, entries);
         match spliced.cut {
-            // What is in force now stands before everything that was cut, so it was in force before.
+            // The current membership precedes the truncated entries, so it is an earlier one.
             Some(cut) if spliced.membership_changed && self.storage.log().membership_index() < cut => {
-                self.membership_reverted()
+                self.membership_reverted();
             }
             _ if spliced.membership_changed => self.membership_changed(),
             _ => {}
@@ -81,29 +81,30 @@ impl<P: Payload> Raft<P> {
         self.queue_append_response(end);
     }
 
-    /// The log equals the leader's up to `matched`; the answer leaves when that is durable.
+    /// Makes the next drain acknowledge the log up to `matched`.
     fn queue_append_response(&mut self, matched: Index) {
         if let RoleState::Follower(follower) = &mut self.role_state {
             follower.appended = follower.appended.max(Some(matched));
         }
     }
 
-    /// The leader lives, and says what is committed.
+    /// Adopts the leader's commit index, and makes the next drain confirm the ReadIndex round.
     pub(super) fn handle_heartbeat(&mut self, commit: LogId, round: u64) {
         self.handle_commit(commit);
         if let RoleState::Follower(follower) = &mut self.role_state {
-            follower.alive = follower.alive.max(Some(round));
+            follower.round_to_confirm = follower.round_to_confirm.max(Some(round));
         }
     }
 
-    /// The leader says what is committed. Holding that very entry is holding all before it as the leader does.
+    /// Commits up to `commit` if the log contains that entry. By Log Matching, all earlier entries then equal the
+    /// leader's.
     pub(super) fn handle_commit(&mut self, commit: LogId) {
         if commit.index > self.storage.commit() && self.storage.log().holds(commit) {
             self.commit_to(commit.index);
         }
     }
 
-    /// A connection broke.
+    /// Starts a fast failover if `peer` is the leader. A leader pauses replication to `peer`.
     pub(super) fn connection_lost(&mut self, peer: NodeId) {
         match &mut self.role_state {
             RoleState::Follower(follower) if follower.leader == Some(peer) => {
@@ -125,8 +126,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// There is a connection again. A follower waits for the leader's own word all the same: a process that
-    /// was restarted connects too, but leads no more.
+    /// Resumes replication to `peer` on a leader. A follower still waits for a message from its leader, because a
+    /// restarted process reconnects too, but no longer leads.
     pub(super) fn connected(&mut self, peer: NodeId) {
         if let RoleState::Leader(leader) = &mut self.role_state
             && let Some(peer) = leader.peers.get_mut(&peer)

@@ -1,11 +1,10 @@
-//! Leadership transfer with TimeoutNow (thesis §3.10): on request, to a preferred member, away from a stalled disk, or on removal.
+//! Leadership transfer with TimeoutNow (thesis §3.10): on request, to a preferred member, or after a disk stall.
 //!
-//! The leader stops taking proposals, waits until the successor's log equals its own, and tells it to campaign
-//! at once. If nobody has taken over after an election timeout, it carries on as before.
+//! The leader stops accepting proposals, waits until the successor has the whole log, and sends it TimeoutNow. If the
+//! successor has not taken over after a full election timeout, the leader resumes.
 //!
-//! A leader may hear of the later term from somebody else than the successor. It leads no more then, but whether the
-//! transfer succeeded only the next leader tells: until one is heard the transfer stays open, for an election timeout
-//! at the most.
+//! The leader may first learn of the later term from a third member. It then steps down without knowing the outcome,
+//! and keeps the transfer as an *offer*. The next leader's first message resolves the offer, or it times out.
 
 use crate::interface::events::{Cause, RaftEvent, TransferCause};
 use crate::interface::refusal::RaftRefusal;
@@ -17,7 +16,7 @@ use crate::volatile::progress::Progress;
 use crate::volatile::roles::{Leader, RoleState, Transfer};
 
 impl<P: Payload> Raft<P> {
-    /// Somebody here wants another leader.
+    /// Handles the driver's request to transfer leadership to `to`, or else to the best successor.
     pub(super) fn transfer(&mut self, tag: Tag, to: Option<NodeId>) {
         let own = self.config.id;
         let RoleState::Leader(leader) = &self.role_state else {
@@ -41,7 +40,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The driver knows whether this peer had better not lead.
+    /// Records whether the driver considers this peer unfit to lead.
     pub(super) fn set_unfit(&mut self, peer: NodeId, unfit: bool) {
         if let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&peer)) {
             peer.unfit = unfit;
@@ -56,7 +55,7 @@ impl<P: Payload> Raft<P> {
             && leader.peers.get(&id).is_some_and(Progress::is_in_contact)
     }
 
-    /// The voter that could take over soonest, and is fit to; among equals the one wished for most.
+    /// The best reachable voter, ranked by fitness, recent contact, being caught up, priority and match index.
     pub(super) fn best_successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else {
             return None;
@@ -71,37 +70,37 @@ impl<P: Payload> Raft<P> {
             .map(|(&id, _)| id)
     }
 
-    /// Begins handing over.
+    /// Starts a transfer. Proposals are refused until it ends.
     pub(super) fn start_transfer(&mut self, to: NodeId, why: TransferCause, tag: Option<Tag>) {
         let Some(leader) = self.role_state.leading() else { return };
-        leader.transfer = Some(Transfer { to, why, tag, told: false, late: false });
+        leader.transfer = Some(Transfer { to, why, tag, timeout_now_sent: false, late: false });
         self.outbox.event(RaftEvent::TransferStarted { to, why });
         self.push_transfer();
     }
 
-    /// Tells the successor to campaign as soon as it has everything.
+    /// Sends TimeoutNow once the successor has the whole log.
     pub(super) fn push_transfer(&mut self) {
         let last = self.storage.log().last().index;
         let Some(Leader { transfer: Some(transfer), peers, .. }) = self.role_state.leading() else {
             return;
         };
         let ready = peers.get(&transfer.to).is_some_and(|peer| peer.matched() == last);
-        if ready && !transfer.told {
-            transfer.told = true;
+        if ready && !transfer.timeout_now_sent {
+            transfer.timeout_now_sent = true;
             let to = transfer.to;
             self.send(to, Message::TimeoutNow);
         }
     }
 
-    /// At a heartbeat: the word to campaign may have been lost.
+    /// Repeats TimeoutNow at a heartbeat, in case it was lost.
     pub(super) fn repeat_transfer(&mut self) {
         if let Some(Leader { transfer: Some(transfer), .. }) = self.role_state.leading() {
-            transfer.told = false;
+            transfer.timeout_now_sent = false;
             self.push_transfer();
         }
     }
 
-    /// At a majority check: gives up a transfer that was under way at the last one already.
+    /// Aborts a transfer that was already in progress at the previous quorum check.
     pub(super) fn age_transfer(&mut self) {
         let Some(leader) = self.role_state.leading() else { return };
         match &mut leader.transfer {
@@ -117,7 +116,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Nothing comes of the transfer under way.
+    /// Ends the transfer in progress, and reports its failure.
     pub(super) fn abort_transfer(&mut self, because: RaftRefusal) {
         if let Some(transfer) = self.role_state.leading().and_then(|leader| leader.transfer.take()) {
             self.transfer_failed(&transfer, because);
@@ -132,8 +131,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// This member follows from now on: a transfer under way has done this, or come to nothing. Or nobody is heard yet
-    /// who could tell; then it is returned.
+    /// Reports the outcome of a pending transfer when this member becomes a follower. Returns the transfer as an offer
+    /// if the outcome is still unknown.
     pub(super) fn settle_transfer(&mut self, successor: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
         let transfer = match &mut self.role_state {
             RoleState::Leader(leader) => Box::new(Transfer { late: false, ..leader.transfer.take()? }),
@@ -144,7 +143,7 @@ impl<P: Payload> Raft<P> {
             if let Some(tag) = transfer.tag {
                 self.outbox.report_transfer(tag, to);
             }
-        } else if successor.is_none() && transfer.told {
+        } else if successor.is_none() && transfer.timeout_now_sent {
             return Some(transfer);
         } else {
             self.transfer_failed(&transfer, RaftRefusal::NotLeader { hint: successor });
@@ -152,7 +151,7 @@ impl<P: Payload> Raft<P> {
         None
     }
 
-    /// At an election edge of a member that led: if there was no leader since the last one, none will tell.
+    /// Fails an offer that was already open at the previous election timeout.
     pub(super) fn age_offer(&mut self) {
         match self.role_state.offered() {
             Some(Some(transfer)) if !transfer.late => transfer.late = true,
@@ -164,7 +163,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Nothing comes any more of a transfer of which the next leader was to tell.
+    /// Reports the open offer, if any, as a failed transfer.
     pub(super) fn withdraw_offer(&mut self, because: RaftRefusal) {
         if let Some(transfer) = self.role_state.offered().and_then(Option::take) {
             self.transfer_failed(&transfer, because);

@@ -1,7 +1,21 @@
-//! The Raft state machine of one member: its state, `step`, and the term checks of every message (thesis §3.3).
+//! The Raft state machine of one member: `step`, and the term checks for every message (thesis §3.3).
 //!
-//! What a member does in each role stands in the files named after the concepts: `election`, `follower`,
-//! `replication`, `read_index`, `reconfiguration`, `snapshots`, `leader_transfer`. This file may not know any of that.
+//! | subject | file |
+//! |---|---|
+//! | PreVote, RequestVote | `election` |
+//! | changes of role and term | `transitions` |
+//! | AppendEntries, heartbeats, the commit rule | `replication` on the leader, `follower` |
+//! | linearizable reads | `read_index` |
+//! | CheckQuorum, leader priorities | `check_quorum` |
+//! | TimeoutNow | `leader_transfer` |
+//! | joint consensus, learners | `reconfiguration` |
+//! | log compaction, InstallSnapshot | `snapshots` |
+//! | entries that are only on the disk | `fetch` |
+//! | entries that a damaged disk lost | `repair` |
+//! | output and queries | `drain`, `accessors` |
+//! | support for tests | `check`, `inspection` |
+//!
+//! These files make the decisions. [`Storage`] and [`Outbox`] enforce the invariants that all of them rely on.
 
 mod accessors;
 mod check;
@@ -33,31 +47,30 @@ use crate::volatile::outbox::Outbox;
 use crate::volatile::proposals::Proposals;
 use crate::volatile::roles::{Follower, RoleState};
 
-/// One member of one group. A plain value: no handles, no clock, no generics beyond the payload.
+/// One member of one Raft group.
 ///
-/// Invariants, held by every step and asserted by [`check`](Raft::check):
-/// - the term never goes back, and a vote never changes within a term;
-/// - `base <= applied <= commit <= last`, and `commit` never goes back;
-/// - nothing at or below `commit` is ever cut;
-/// - a leader never cuts its own log;
-/// - what is counted for this member towards a majority is durable.
+/// Every step keeps these invariants:
+/// - The term never decreases, and a vote never changes within a term.
+/// - `base <= applied <= commit <= last`, and `commit` never decreases.
+/// - No committed entry is truncated, and a leader never truncates its own log.
+/// - The member's own vote and entries count towards a majority only when they are durable.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Raft<P> {
     config: Config,
     storage: Storage<P>,
     fetches: Fetches<P>,
     role_state: RoleState,
-    /// What the world was told last.
+    /// The role, term and leader that were last reported to the driver.
     soft_state: SoftState,
-    /// Tags of entries appended by this member as a leader, until what stands there is committed.
+    /// The tags of this member's proposals. They outlast its leadership, because a later leader may commit them.
     proposals: Proposals,
     outbox: Outbox<P>,
 }
 
 impl<P: Payload> Raft<P> {
-    /// The member that left this behind on its disk.
+    /// Starts a follower from the state on its disk.
     ///
-    /// A snapshot that ends before the log starts cannot be continued from: the driver must not come with one.
+    /// The snapshot in `recovered.loaded` must not end before the base of the log.
     #[must_use]
     pub fn restore(config: Config, mut recovered: Recovered<P>) -> Self {
         if recovered.base.last.index == Index::ZERO {
@@ -79,7 +92,7 @@ impl<P: Payload> Raft<P> {
         raft
     }
 
-    /// The first things that the world is told.
+    /// Reports the initial role, and starts the election timer.
     fn start(&mut self) {
         self.soft_state.role = self.role();
         self.outbox.announce(self.soft_state.clone());
@@ -88,7 +101,7 @@ impl<P: Payload> Raft<P> {
         self.note_repair();
     }
 
-    /// Something happened. Never fails, never blocks; what follows from it is owed to the next drain.
+    /// Handles one input, without failing or blocking. The next drain returns its effects.
     pub fn step(&mut self, input: Input<P>) {
         match input {
             Input::ElectionTimeout => self.election_timeout_elapsed(),
@@ -113,7 +126,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// What every message passes: is it for us, can it be true, and whose term is newer?
+    /// Validates a message, and dispatches it by its term.
     fn receive(&mut self, envelope: Envelope<P>) {
         if envelope.to != self.config.id || !envelope.is_valid() {
             self.outbox.event(RaftEvent::InvalidMessage { from: envelope.from });
@@ -129,9 +142,9 @@ impl<P: Payload> Raft<P> {
     fn receive_from_later_term(&mut self, envelope: Envelope<P>) {
         let Envelope { from, term, ref message, .. } = envelope;
         match message {
-            // A question about the future changes nothing here.
+            // A pre-vote never changes the receiver's term.
             Message::PreVote { last } => return self.handle_pre_vote(from, term, *last),
-            // Whoever hears a leader does not let a candidate depose it, whatever its term.
+            // Leader stickiness: even a candidate of a later term does not depose a live leader.
             Message::RequestVote { transfer: false, .. } if self.role_state.protects_leader_from(from) => {
                 return self.refuse_vote(from, term, VoteRefusal::LeaderAlive(self.leader()));
             }
@@ -146,7 +159,7 @@ impl<P: Payload> Raft<P> {
         });
         self.become_follower(term, leader, cause);
         if answered && is_candidate {
-            // Only its term was too old: no reason to wait for a whole timeout.
+            // The campaign failed because of a stale term, so the retry need not wait for a full timeout.
             self.outbox.reset_timer(TimerReset::Quick);
         }
         self.receive_in_term(envelope);
@@ -164,7 +177,7 @@ impl<P: Payload> Raft<P> {
             Message::RequestVote { .. } => {
                 self.refuse_vote(from, term, VoteRefusal::TermPassed(self.storage.term()));
             }
-            // Pre-votes are asked across terms, and a refused vote does not bring its refuser along.
+            // A voter keeps its older term when it responds to a pre-vote or refuses a vote, so these still count.
             Message::PreVoteResponse { asked, refusal } => self.handle_pre_vote_response(from, *asked, *refusal),
             Message::RequestVoteResponse { asked, refusal: Some(why) } => {
                 self.handle_vote_response(from, *asked, Some(*why));
@@ -175,7 +188,7 @@ impl<P: Payload> Raft<P> {
 
     fn receive_in_term(&mut self, envelope: Envelope<P>) {
         let Envelope { from, term, message, .. } = envelope;
-        if message.is_from_leader() && !self.heard_leader(from) {
+        if message.is_from_leader() && !self.accept_leader(from) {
             return;
         }
         match message {
@@ -186,8 +199,8 @@ impl<P: Payload> Raft<P> {
             Message::AppendEntries { previous, entries, commit } => {
                 self.handle_append_entries(from, previous, &entries, commit);
             }
-            Message::AppendAccepted { matched } => self.appended(from, matched),
-            Message::AppendRejected { previous, hint } => self.rejected(from, previous, hint),
+            Message::AppendAccepted { matched } => self.handle_append_accepted(from, matched),
+            Message::AppendRejected { previous, hint } => self.handle_append_rejected(from, previous, hint),
             Message::Heartbeat { commit, round } => self.handle_heartbeat(commit, round),
             Message::HeartbeatResponse { round } => self.handle_heartbeat_response(from, round),
             Message::Commit { commit } => self.handle_commit(commit),
@@ -196,7 +209,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The driver reports a write, and all before it, durable.
+    /// Records that this write and all earlier ones are durable. That can decide an election or a commit.
     fn written(&mut self, ticket: Ticket) {
         self.storage.written(ticket);
         match &self.role_state {
@@ -206,25 +219,25 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Owes a message.
+    /// Queues a message with the current term. The outbox determines the write that it waits for.
     fn send(&mut self, to: NodeId, message: Message<P>) {
         let envelope = Envelope { from: self.config.id, to, term: self.storage.term(), message };
         self.outbox.send(envelope);
     }
 
-    /// Everything up to `index` is decided.
+    /// Advances the commit index. On a leader, this makes room for further proposals.
     fn commit_to(&mut self, index: Index) {
         let before = self.storage.commit();
         self.storage.commit_to(index);
         if let RoleState::Leader(leader) = &mut self.role_state {
             let held = index.ahead_of(before.max(self.storage.log().held_from().index));
             let count = usize::try_from(held).expect("no more than there are entries in memory");
-            let weight: usize = self.storage.log().behind(before).take(count).map(Entry::weight).sum();
+            let weight: usize = self.storage.log().after(before).take(count).map(Entry::weight).sum();
             leader.uncommitted_weight = leader.uncommitted_weight.saturating_sub(weight);
         }
     }
 
-    /// The membership changed, by an entry or a snapshot.
+    /// Reports a new membership from an entry or a snapshot.
     fn membership_changed(&mut self) {
         let index = self.storage.log().membership_index();
         let membership = self.storage.log().membership().clone();
@@ -232,14 +245,14 @@ impl<P: Payload> Raft<P> {
         self.announce(Cause::MembershipChanged);
     }
 
-    /// The membership of before is in force again, for the entry of the newer one was cut.
+    /// Reports that a truncation restored an earlier membership.
     fn membership_reverted(&mut self) {
         let membership = self.storage.log().membership().clone();
         self.outbox.event(RaftEvent::MembershipReverted { membership });
         self.announce(Cause::MembershipChanged);
     }
 
-    /// Whatever the disk lost is back once the log reaches as far as what was acknowledged.
+    /// Ends the repair if the log has reached the last entry that this member acknowledged before the damage.
     fn note_repair(&mut self) {
         if let Some(missing) = self.storage.finish_repair() {
             self.outbox.event(RaftEvent::Repaired(missing));

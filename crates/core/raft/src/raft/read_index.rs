@@ -1,12 +1,21 @@
-//! ReadIndex (thesis §6.4): linearizable reads without a log entry. The leader proves that it still leads *after* the read arrived.
+//! ReadIndex (thesis §6.4): linearizable reads without a log entry.
 //!
-//! All reads since the last drain share one round. Its number goes out with a heartbeat and comes back with
-//! each peer's answer; once a majority has answered it, the leader still led when the round began, so its
-//! commit index of that moment covers everything that anybody was told before. Numbers are never used twice
-//! in a term, and messages carry the term, so no answer can be taken for another's.
+//! A leader may have been replaced without knowing it, so its state may lack acknowledged writes. It must therefore
+//! prove that it still led *after* the read arrived.
 //!
-//! No round begins before an entry of the leader's own term is committed: until then its commit index may be
-//! behind what an earlier leader acknowledged.
+//! All reads since the last drain share one *round*. The leader records its commit index, and sends the round's number
+//! in a heartbeat. Once a majority has echoed that number, the driver may serve the reads at the recorded index.
+//!
+//! ```text
+//! n1       two reads arrive; round 4 begins at commit index 9
+//! n2 → n1  HeartbeatResponse, round 3  proves nothing: it may predate the reads
+//! n3 → n1  HeartbeatResponse, round 4  n1 and n3 are a majority: serve both once 9 is applied
+//! ```
+//!
+//! Round numbers are unique within a term, and messages carry the term, so a delayed response confirms no later read.
+//!
+//! No round begins before the leader has committed an entry of its term. Until then, its commit index may be lower than
+//! that of its predecessor.
 
 use crate::interface::refusal::RaftRefusal;
 use crate::raft::Raft;
@@ -17,7 +26,7 @@ use crate::types::quorum;
 use crate::volatile::roles::RoleState;
 
 impl<P: Payload> Raft<P> {
-    /// Somebody here wants to read.
+    /// Queues a read for the next round, or refuses it.
     pub(super) fn read_index(&mut self, tag: Tag) {
         let limit = self.config.max_reads;
         let hint = self.leader();
@@ -65,7 +74,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// This member leads no more: nobody here can answer its reads.
+    /// Refuses all pending reads when the leader steps down. `hint` is the new leader, if known.
     pub(super) fn refuse_reads(&mut self, hint: Option<NodeId>) {
         let Some(leader) = self.role_state.leading() else { return };
         for tag in std::mem::take(&mut leader.reads).into_tags() {

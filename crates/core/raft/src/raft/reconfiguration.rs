@@ -1,18 +1,26 @@
-//! Membership changes by joint consensus (thesis §4.3), promotion of learners (§4.2.1) and removal of the leader (§4.2.2).
+//! Membership changes by joint consensus (thesis §4.3), with learners (§4.2.1) and removal of the leader (§4.2.2).
 //!
-//! A membership is in force from the moment it is *appended*, on every member, committed or not; a cut brings
-//! the one before it back. A change of voters appends a joint membership; once that is committed, the leader
-//! appends the settled one; once that is committed too, those who left are told so and forgotten, and a leader
-//! who left hands over and stands down. A new leader that finds a joint membership finishes it. So a change
-//! can no longer be lost once its *first* entry is committed. It is answered when its *last* one is: only then
-//! those who left count no more and may be switched off. A leader that leaves hands that answer out in the same
-//! drain in which it stands down.
+//! Members cannot all switch to new voters at the same moment. In between, a majority of the old voters and a majority
+//! of the new ones could each elect a leader. So a change first appends a *joint* membership, which needs both
+//! majorities. Once that is committed, the leader appends the *settled* membership, with only the new voters.
 //!
-//! What a leader refuses to begin:
-//! - anything before it committed an entry of its own term (its view of the last change may be behind);
+//! For example, n4 replaces n3:
+//!
+//! ```text
+//! 7@2  {n1 n2 n3} +n4         n4 catches up as a learner
+//! 8@2  {n1 n2 n4}&{n1 n2 n3}  joint: n1 and n4 alone cannot commit
+//! 9@2  {n1 n2 n4}             settled: after its commit, n3 may be switched off
+//! ```
+//!
+//! A membership takes effect when it is *appended*, and a truncation restores the previous one. A new leader finishes a
+//! joint membership that it finds. So a change cannot be lost once its first entry is committed. The driver gets its
+//! reply when the last entry is committed. A removed leader replies, hands over and steps down in the same drain.
+//!
+//! The leader refuses:
+//! - any change before it has committed an entry of its term, because it may not know the outcome of the last change;
 //! - a second change before the first is committed;
-//! - a new voter that is not caught up as a learner;
-//! - a set of voters of which no majority is alive and caught up.
+//! - a new voter that has not caught up as a learner;
+//! - a set of voters without a majority that is in contact and caught up.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +36,7 @@ use crate::volatile::progress::Progress;
 use crate::volatile::roles::{Leader, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// Somebody here wants another membership.
+    /// Appends the first entry of a change to `target`, or refuses the change.
     pub(super) fn reconfigure(&mut self, tag: Tag, target: &Membership) {
         match self.refusal_of_change(target) {
             Some(refusal) => self.outbox.refuse(tag, refusal),
@@ -75,14 +83,14 @@ impl<P: Payload> Raft<P> {
         id == self.config.id || leader.peers.get(&id).is_some_and(Progress::is_caught_up)
     }
 
-    /// Makes learners voters that are to be, and are caught up.
+    /// Promotes the caught-up learners that are marked for promotion.
     pub(super) fn promote_learners(&mut self) {
         let RoleState::Leader(Leader { transfer: None, .. }) = &self.role_state else {
             return;
         };
         let membership = self.storage.log().membership();
-        let ripe = |id: NodeId| membership.learners[&id].promote && self.is_healthy(id);
-        let learners: BTreeSet<NodeId> = membership.learners.keys().copied().filter(|&id| ripe(id)).collect();
+        let is_ready = |id: NodeId| membership.learners[&id].promote && self.is_healthy(id);
+        let learners: BTreeSet<NodeId> = membership.learners.keys().copied().filter(|&id| is_ready(id)).collect();
         if learners.is_empty() {
             return;
         }
@@ -94,7 +102,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The commit index moved: a change may take its next step.
+    /// Takes the next step of a membership change after the commit index has advanced.
     pub(super) fn continue_change(&mut self) {
         if !self.storage.has_committed_in_term() || self.storage.log().membership_index() > self.storage.commit() {
             return;
@@ -106,7 +114,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The joint membership is committed: only the new voters decide from here on.
+    /// Appends the settled membership, after the joint one is committed.
     fn settle_change(&mut self) {
         let settled = self.storage.log().membership().settled();
         self.append(Body::Membership(Box::new(settled)));
@@ -114,7 +122,7 @@ impl<P: Payload> Raft<P> {
         self.advance_commit();
     }
 
-    /// The ensemble has decided to go on without this leader.
+    /// Hands over to the most up-to-date voter and steps down, because this leader's removal is committed.
     fn step_down(&mut self) {
         let commit = self.storage.commit_id();
         let RoleState::Leader(leader) = &self.role_state else {
@@ -134,7 +142,7 @@ impl<P: Payload> Raft<P> {
         self.become_follower(self.storage.term(), None, Cause::Removed);
     }
 
-    /// Forgets peers that belong to no committed membership; the drain has just told them what is committed.
+    /// Drops the peers whose removal is committed. The drain calls this after it has sent them the commit index.
     pub(super) fn untrack_removed(&mut self) {
         let Self { role_state: RoleState::Leader(leader), storage, .. } = self else {
             return;

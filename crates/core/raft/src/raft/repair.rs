@@ -1,11 +1,18 @@
-//! Repair of a log that has lost acknowledged entries, without a leader (Alagappan et al., "Protocol-Aware Recovery for
-//! Consensus-Based Storage", FAST 2018). The driver finds the entries and moves them.
+//! Repair of a log that has lost acknowledged entries, without a leader.
 //!
-//! The member knows the last entry that it acknowledged. That id names its whole former log: see `spans`. So it can take each entry
-//! of that log from any disk, also from a member that has holes itself. It needs no vote and no commit index for that.
+//! Raft assumes that durable entries are never lost (thesis §3.8). A member with a damaged log must not campaign, so
+//! damage on several members could prevent every election, although each entry survives on some disk. See Alagappan et
+//! al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.
 //!
-//! Invariant: **a repair only appends entries of the member's own former log.** It cuts nothing and acknowledges nothing. In the
-//! end the member is as it was before the damage, so every argument about Raft holds for it again.
+//! The member knows the ID of the last entry that it acknowledged. By Log Matching (§3.5), that ID determines its whole
+//! former log: see `types::spans`. So it can copy each entry from any disk, without a vote or a commit index. The
+//! driver finds and transfers the entries.
+//!
+//! For example, n1 acknowledged 6@1, but its log now ends at 2@1. A damaged n2 still has 3@1 and 4@1, and n1's own
+//! damaged files have 5@1 and 6@1. n1 appends both spans, and may campaign again.
+//!
+//! Invariant: **a repair only appends entries of the member's own former log.** It truncates and acknowledges nothing.
+//! The member ends up as it was before the damage, so Raft's safety argument holds again.
 
 use crate::raft::Raft;
 use crate::types::basic::{Body, Entry, Index, LogId, Payload, Term};
@@ -19,7 +26,7 @@ impl<P: Payload> Raft<P> {
         self.storage.missing()
     }
 
-    /// The entries of the log, in memory or on the disk.
+    /// The IDs of all entries in the log, evicted or not.
     #[must_use]
     pub fn spans(&self) -> Spans {
         let mut spans = Vec::new();
@@ -32,7 +39,7 @@ impl<P: Payload> Raft<P> {
         spans.into_iter().rev().collect()
     }
 
-    /// Whether this very entry is in the log, or is its base.
+    /// Whether the entry `id` is in the log, or is its base.
     #[must_use]
     pub fn holds(&self, id: LogId) -> bool {
         self.storage.log().holds(id)
@@ -49,16 +56,17 @@ impl<P: Payload> Raft<P> {
         other.term > id.term || differs
     }
 
-    /// Appends the first entries of a span, if the log still ends before it.
+    /// Appends `entries`, a prefix of `span`. Ignores them unless they are valid, were lost, and directly follow the
+    /// log.
     pub(super) fn repair(&mut self, span: Span, entries: &Entries<P>) {
         let is_needed = self.storage.missing().is_some_and(|missing| span.last <= missing)
             && span.previous == self.storage.log().last();
-        let is_sound = |entry: &Entry<P>| {
+        let is_valid = |entry: &Entry<P>| {
             entry.term == span.last.term && !matches!(&entry.body, Body::Membership(new) if new.validate().is_err())
         };
         let end = Index(span.previous.index.0.saturating_add(entries.len() as u64));
         let fits = span.is_valid() && end <= span.last.index && span.last.term <= self.storage.term();
-        if !is_needed || !fits || !entries.iter().all(is_sound) {
+        if !is_needed || !fits || !entries.iter().all(is_valid) {
             return;
         }
         let spliced = self.storage.splice(span.previous, entries);

@@ -1,8 +1,20 @@
-//! Log replication on the leader (thesis §3.5): AppendEntries, heartbeats and the commit rule (§3.6.2).
+//! Log replication on the leader (thesis §3.5), and the commit rule (§3.6.2).
 //!
-//! Only an entry of the leader's own term is ever committed by counting; those before it are committed with
-//! it. The leader's own disk is one among others: it counts when it is written, and its appends to peers
-//! wait for nothing.
+//! A follower may lack entries, or have uncommitted ones from a deposed leader. So each AppendEntries names the entry
+//! before the new ones, and the follower rejects it unless it has that entry. The leader probes backwards until the
+//! logs match. The follower then replaces its conflicting entries.
+//!
+//! ```text
+//! leader n1: 1@1 2@2 3@3           follower n2: 1@1 2@1 3@1
+//! n1 → n2  after 2@2: 3@3          rejected, with the hint 2@1
+//! n1 → n2  after 1@1: 2@2 3@3      n2 truncates from index 2, and writes both
+//! n2 → n1  accepted up to 3        two of three members have 3@3: it is committed
+//! ```
+//!
+//! The leader counts replicas only for entries of its own term. An older entry can still be overwritten although a
+//! majority has it (figure 3.7). So 2@2 above is committed only together with 3@3.
+//!
+//! The leader sends entries while it writes them (§10.2.1). Its own copy counts once it is durable.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +34,11 @@ use crate::volatile::read_queue::ReadIndexQueue;
 use crate::volatile::roles::{Leader, RoleState};
 
 impl<P: Payload> Raft<P> {
-    /// Takes office: every peer is probed, and an entry of this term is appended, whose commit tells how
-    /// much of the log is committed.
+    /// Becomes the leader, and appends a no-op. Its commit also commits all entries of earlier terms.
     pub(super) fn become_leader(&mut self, cause: Cause) {
         assert!(self.storage.durable().ballot() == self.storage.ballot(), "a leader's own vote is durable");
         self.fetches.clear_unreadable();
-        let uncommitted = self.storage.log().behind(self.storage.commit());
+        let uncommitted = self.storage.log().after(self.storage.commit());
         let leader = Leader {
             peers: BTreeMap::new(),
             reads: ReadIndexQueue::default(),
@@ -40,7 +51,7 @@ impl<P: Payload> Raft<P> {
         self.append(Body::Noop);
     }
 
-    /// Knows a peer for every other member in force.
+    /// Starts to track the progress of each new member.
     pub(super) fn track_members(&mut self) {
         let own = self.config.id;
         let last = self.storage.log().last().index;
@@ -69,7 +80,7 @@ impl<P: Payload> Raft<P> {
         id
     }
 
-    /// Somebody here wants a payload in the log.
+    /// Appends a command, or refuses it.
     pub(super) fn propose(&mut self, tag: Tag, payload: P) {
         if let Err(refusal) = self.accepts() {
             return self.outbox.refuse(tag, refusal);
@@ -78,7 +89,7 @@ impl<P: Payload> Raft<P> {
         self.note_proposal(id, tag);
     }
 
-    /// Whether a proposal made now is appended, or why not.
+    /// Checks whether a proposal would be accepted now.
     pub(super) fn accepts(&self) -> Result<(), RaftRefusal> {
         let RoleState::Leader(leader) = &self.role_state else {
             return Err(RaftRefusal::NotLeader { hint: self.leader() });
@@ -91,14 +102,14 @@ impl<P: Payload> Raft<P> {
         if waiting >= limit { Err(RaftRefusal::Busy { waiting, limit }) } else { Ok(()) }
     }
 
-    /// Remembers whose entry this is.
+    /// Records the tag of a new entry, and reports the entry's ID to the driver.
     pub(super) fn note_proposal(&mut self, id: LogId, tag: Tag) {
         self.proposals.note(id, tag);
         self.outbox.report_proposed(tag, id);
     }
 
-    /// A peer's log equals this one up to `matched`.
-    pub(super) fn appended(&mut self, from: NodeId, matched: Index) {
+    /// Handles a peer's acknowledgement of the log up to `matched`.
+    pub(super) fn handle_append_accepted(&mut self, from: NodeId, matched: Index) {
         let base = self.sendable_from();
         let last = self.storage.log().last().index;
         let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&from)) else {
@@ -114,8 +125,8 @@ impl<P: Payload> Raft<P> {
         self.push_transfer();
     }
 
-    /// A peer does not have the entry at `previous`; up to `hint` its log may agree.
-    pub(super) fn rejected(&mut self, from: NodeId, previous: Index, hint: LogId) {
+    /// Handles a peer's rejection of the entry at `previous`. Its log can match at most up to `hint`.
+    pub(super) fn handle_append_rejected(&mut self, from: NodeId, previous: Index, hint: LogId) {
         let agree = self.storage.log().last_of_term(hint.index, hint.term).index;
         if let Some(peer) = self.role_state.leading().and_then(|leader| leader.peers.get_mut(&from)) {
             peer.heard();
@@ -123,7 +134,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// A peer follows, and did so when this round reached it.
+    /// Records that a peer is reachable, and has confirmed the ReadIndex round `round`.
     pub(super) fn handle_heartbeat_response(&mut self, from: NodeId, round: u64) {
         let Some(leader) = self.role_state.leading() else { return };
         let Some(peer) = leader.peers.get_mut(&from) else {
@@ -138,7 +149,7 @@ impl<P: Payload> Raft<P> {
         self.answer_reads();
     }
 
-    /// Commits what a majority holds durably.
+    /// Commits the highest index that is durable on a majority, if its entry has the current term.
     pub(super) fn advance_commit(&mut self) {
         let RoleState::Leader(leader) = &self.role_state else {
             return;
@@ -155,7 +166,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// The heartbeat timer ran out.
+    /// Sends a heartbeat to each peer. A stalled stream also gets an empty append, which reveals lost messages.
     pub(super) fn broadcast_heartbeat(&mut self) {
         let commit = self.storage.commit_id();
         let RoleState::Leader(leader) = &mut self.role_state else {
@@ -177,7 +188,7 @@ impl<P: Payload> Raft<P> {
         self.repeat_transfer();
     }
 
-    /// Sends each peer what it needs and may get.
+    /// Queues the next appends for each peer, as far as flow control allows.
     pub(super) fn queue_appends(&mut self) {
         if self.role_state.leading().is_none() {
             return;
@@ -196,7 +207,7 @@ impl<P: Payload> Raft<P> {
     }
 }
 
-/// Where appends are cut: all that this needs of the leader, so that peers can be changed meanwhile.
+/// The parts of the leader that building appends needs, borrowed separately from the peers' progress.
 struct AppendContext<'a, P> {
     config: &'a Config,
     log: &'a Log<P>,
@@ -205,7 +216,7 @@ struct AppendContext<'a, P> {
     term: Term,
     commit: LogId,
     outbox: &'a mut Outbox<P>,
-    /// What was cut last: peers at the same place get the same.
+    /// The last batch built. Peers with the same next index share it.
     newest: Option<AppendBatch<P>>,
 }
 
@@ -226,12 +237,12 @@ impl<P: Payload> AppendContext<'_, P> {
             ProgressState::Probe { waiting: true, .. } | ProgressState::Snapshot => {}
             ProgressState::Probe { next, waiting, again } if *again || next.previous() >= base => {
                 let from = (*next).max(base.next());
-                // The disk is read only for a peer whose place is known.
+                // A probe omits evicted entries: the disk is read only after the match index is known.
                 let is_evicted = from <= self.log.held_from().index;
-                let cut = if *again || is_evicted { self.no_entries(from) } else { self.cut(from) };
+                let batch = if *again || is_evicted { self.no_entries(from) } else { self.batch(from) };
                 *next = from;
                 *waiting = true;
-                self.send_append(id, cut);
+                self.send_append(id, batch);
             }
             ProgressState::Stream { next, .. } if next.previous() >= base => self.stream(id, peer),
             ProgressState::Probe { .. } | ProgressState::Stream { .. } => {
@@ -241,44 +252,44 @@ impl<P: Payload> AppendContext<'_, P> {
         }
     }
 
-    /// Fills the window; if there is nothing to send, tells what is newly committed. Evicted entries are sent by `fetch`.
+    /// Fills the peer's window, and sends a new commit index if no append carried it. `fetch` sends evicted entries.
     fn stream(&mut self, id: NodeId, peer: &mut Progress) {
         let ProgressState::Stream { next, inflight, .. } = &mut peer.flow else {
             return;
         };
         let held = self.log.held_from().index.next()..=self.log.last().index;
         while held.contains(next) && inflight.has_room(self.config.window_weight, self.config.window_messages) {
-            let cut = self.cut(*next);
-            *next = Index(next.0 + cut.entries.len() as u64);
-            inflight.sent(next.previous(), cut.weight);
-            peer.commit_told = self.commit.index.min(next.previous());
-            self.send_append(id, cut);
+            let batch = self.batch(*next);
+            *next = Index(next.0 + batch.entries.len() as u64);
+            inflight.sent(next.previous(), batch.weight);
+            peer.commit_sent = self.commit.index.min(next.previous());
+            self.send_append(id, batch);
         }
-        if peer.commit_told < self.commit.index && *next > self.commit.index {
-            peer.commit_told = self.commit.index;
+        if peer.commit_sent < self.commit.index && *next > self.commit.index {
+            peer.commit_sent = self.commit.index;
             self.send(id, Message::Commit { commit: self.commit });
         }
     }
 
     /// The entries from `from` on, as many as one append may carry.
-    fn cut(&mut self, from: Index) -> AppendBatch<P> {
+    fn batch(&mut self, from: Index) -> AppendBatch<P> {
         if let Some(newest) = self.newest.as_ref().filter(|newest| newest.from == from) {
             return newest.clone();
         }
         let (entries, weight) = self.log.slice(from, self.config.max_append_weight);
-        let cut = AppendBatch { entries, weight, ..self.no_entries(from) };
-        self.newest = Some(cut.clone());
-        cut
+        let batch = AppendBatch { entries, weight, ..self.no_entries(from) };
+        self.newest = Some(batch.clone());
+        batch
     }
 
-    /// Nothing but the question whether what stands before `from` is there.
+    /// An empty batch, which only tests whether the peer has the entry before `from`.
     fn no_entries(&self, from: Index) -> AppendBatch<P> {
         let previous = self.log.id_at(from.previous()).expect("checked against the base");
         AppendBatch { from, previous, entries: Entries::none(), weight: 0 }
     }
 
-    fn send_append(&mut self, to: NodeId, cut: AppendBatch<P>) {
-        let AppendBatch { previous, entries, .. } = cut;
+    fn send_append(&mut self, to: NodeId, batch: AppendBatch<P>) {
+        let AppendBatch { previous, entries, .. } = batch;
         self.send(to, Message::AppendEntries { previous, entries, commit: self.commit.index });
     }
 

@@ -9,9 +9,9 @@ use crate::types::basic::{Ballot, Payload, Term};
 use crate::types::node_id::NodeId;
 use crate::volatile::roles::{Candidate, Follower, RoleState, Transfer};
 
-/// Every way from one post to another, and when it is taken.
+/// The legal changes of role, each with its occasion.
 const TRANSITIONS: [(Role, Role, &str); 10] = [
-    (Role::Follower, Role::Follower, "another leader or term is heard of"),
+    (Role::Follower, Role::Follower, "another leader or term appears"),
     (Role::Follower, Role::PreCandidate, "the election timer runs out"),
     (Role::Follower, Role::Candidate, "the leader hands over"),
     (Role::PreCandidate, Role::PreCandidate, "the pre-vote times out"),
@@ -19,16 +19,16 @@ const TRANSITIONS: [(Role, Role, &str); 10] = [
     (
         Role::PreCandidate,
         Role::Follower,
-        "a majority would not, it votes for another, or a leader or later term is heard of",
+        "a majority would not, it votes for another, or a leader or later term appears",
     ),
     (Role::Candidate, Role::PreCandidate, "the election times out"),
     (Role::Candidate, Role::Leader, "a majority voted for it"),
-    (Role::Candidate, Role::Follower, "a majority did not, or a leader or later term is heard of"),
+    (Role::Candidate, Role::Follower, "a majority did not, or a leader or later term appears"),
     (Role::Leader, Role::Follower, "a later term, a lost majority, or its own removal"),
 ];
 
 impl<P: Payload> Raft<P> {
-    /// Takes a post. The only place where the post changes.
+    /// Changes the role. No other function does.
     pub(super) fn set_role(&mut self, role_state: RoleState, cause: Cause) {
         let from = self.role_state.role();
         let to = role_state.role();
@@ -38,7 +38,7 @@ impl<P: Payload> Raft<P> {
         self.announce(cause);
     }
 
-    /// Tells the world if role, term or leader are not what it was told last.
+    /// Reports role, term and leader to the driver, if any of them changed.
     pub(super) fn announce(&mut self, cause: Cause) {
         let soft_state = SoftState { role: self.role(), term: self.storage.term(), leader: self.leader(), cause };
         let shown = &self.soft_state;
@@ -49,7 +49,7 @@ impl<P: Payload> Raft<P> {
         self.outbox.announce(soft_state);
     }
 
-    /// The role as shown to the world.
+    /// The role that the driver sees. A follower without a vote is a learner.
     pub(crate) fn role(&self) -> Role {
         match &self.role_state {
             RoleState::Follower(_) if !self.storage.log().membership().is_voter(self.config.id) => Role::Learner,
@@ -67,7 +67,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Follows `leader`, or nobody yet, in `term`. Whatever the present post owes is settled.
+    /// Becomes a follower in `term`, and ends the pending work of the previous role.
     pub(super) fn become_follower(&mut self, term: Term, leader: Option<NodeId>, cause: Cause) {
         assert!(term >= self.storage.term(), "the term would go back from {} to {term}", self.storage.term());
         let offered = self.leave_role(leader, &cause);
@@ -76,14 +76,14 @@ impl<P: Payload> Raft<P> {
             self.storage.set_ballot(Ballot::unvoted(term));
         }
         let was_leader = matches!(self.role_state, RoleState::Leader(_));
-        // Without a leader's word this member is as suspicious, or as trusting, as it was before.
+        // A later term without a known leader does not renew leader stickiness.
         let silent = leader.is_none()
             && match &self.role_state {
                 RoleState::Follower(follower) => !follower.protects_leader(),
                 RoleState::PreCandidate(_) | RoleState::Candidate(_) => true,
                 RoleState::Leader(_) => false,
             };
-        // Why there is no leader stays true, whoever speaks of a later term.
+        // Keep the lost connection as the reason for the next election, until a leader is known.
         let lost = match &self.role_state {
             RoleState::Follower(former)
             | RoleState::PreCandidate(Candidate { former, .. })
@@ -102,8 +102,7 @@ impl<P: Payload> Raft<P> {
         );
     }
 
-    /// Settles what only the present post could have answered. What is left is a transfer of which only the next leader
-    /// tells what came of it.
+    /// Ends the campaign, reads and transfer of the current role. Returns a transfer whose outcome is still unknown.
     fn leave_role(&mut self, leader: Option<NodeId>, cause: &Cause) -> Option<Box<Transfer>> {
         match &self.role_state {
             RoleState::Follower(_) => {}

@@ -1,7 +1,7 @@
 //! Persistent state (thesis §3.8), and the one function that applies a write to it.
 //!
-//! Recovery folds the records it finds, the simulated disk folds what became durable, and the tests compare
-//! the result with what the core believes. Everything here came from a file: nothing panics.
+//! Recovery and the simulated disks both replay writes with [`Recovered::absorb`]. The writes come from files, so an
+//! inconsistency is an error and never a panic.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -17,69 +17,68 @@ use crate::types::spans::Spans;
 pub struct Recovered<P> {
     /// The newest ballot.
     pub ballot: Ballot,
-    /// Where the log starts.
+    /// The last compacted entry, and the membership at that entry.
     pub base: SnapshotMeta,
-    /// The first entries behind the base, which stay on the disk.
+    /// The first entries after the base. They are not loaded into memory.
     pub evicted: Evicted,
-    /// The memberships among those, by place.
+    /// The memberships among the evicted entries, by index.
     pub evicted_memberships: Vec<(Index, Membership)>,
-    /// The entries behind the evicted ones.
+    /// The entries after the evicted ones.
     pub entries: Vec<Entry<P>>,
-    /// The snapshot that the driver loaded its state from, if any; the core hands out what comes behind it.
-    /// It may be ahead of the base, even of the whole log, but not behind the base.
-    /// Not part of the fold: the driver sets it before it restores.
+    /// The snapshot from which the driver loaded its state. The core applies the entries after it. It may end beyond
+    /// the log, but not before the base. The driver sets it.
     pub loaded: Option<SnapshotMeta>,
-    /// The newest entry that this member is known to have acknowledged but no longer holds, if its disk was
-    /// damaged. Until it is back, the member does not campaign and votes only for who has it: it may
-    /// not pose as one whose log is shorter. Not part of the fold: recovery sets it.
+    /// The last acknowledged entry that a damaged disk lost. Until the log is repaired, the member does not campaign,
+    /// and compares candidates with this entry. Recovery sets it.
     pub missing: Option<LogId>,
     /// The intact entries in the files of a damaged log. Recovery sets it, for the driver.
     pub set_aside: Spans,
     /// The newest membership in those files, if it is committed. Recovery sets it, for the driver.
     pub set_aside_membership: Option<Membership>,
-    /// An entry that was committed in its own term, or the place before the first one. Recovery sets it, for the driver.
+    /// An entry that was committed in its own term, or `0@0`. Recovery sets it, for the driver.
     pub committed: LogId,
-    /// The first committed entry of each of the last terms, as far as they were saved. Recovery sets it, for the driver.
+    /// The first committed entry of each of the last terms, as far as they were saved. Recovery sets it, for the
+    /// driver.
     pub term_starts: Vec<LogId>,
 }
 
-/// A record that does not fit behind the ones before it: records are missing or in the wrong order.
+/// A record that cannot follow the earlier ones, because records are missing or out of order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Inconsistent {
     /// The entries of the record do not follow the end of the log.
     Gap {
         /// The end of the log.
         end: LogId,
-        /// What the record expected there.
+        /// The entry that the record claims to follow.
         expected: LogId,
     },
-    /// The entry at this place is of an earlier term than the one before it, or its membership cannot be one.
+    /// The entry at this index has a lower term than its predecessor, or an invalid membership.
     UnsoundEntry(Index),
     /// The ballot goes back, or changes its vote within a term.
     BallotWentBack {
-        /// What was durable.
+        /// The ballot before the record.
         from: Ballot,
-        /// What the record says.
+        /// The ballot in the record.
         to: Ballot,
     },
     /// The base goes back.
     BaseWentBack {
-        /// What was durable.
+        /// The base before the record.
         from: LogId,
-        /// What the record says.
+        /// The base in the record.
         to: LogId,
     },
     /// The record cuts below the base, where everything is committed.
     CutBelowBase {
         /// The base.
         base: LogId,
-        /// The first entry to go.
+        /// The first truncated index.
         cut: Index,
     },
 }
 
 impl<P> Recovered<P> {
-    /// What an empty disk holds on a member that was founded with `initial`.
+    /// The state of an empty disk, with the founding membership `initial`.
     #[must_use]
     pub fn empty(initial: Membership) -> Self {
         Self {
@@ -110,20 +109,21 @@ impl<P: Payload> Recovered<P> {
     /// Evicts the oldest entries, as long as the others weigh `kept` or more.
     pub fn evict(&mut self, kept: usize) {
         let mut left: usize = self.entries.iter().map(Entry::weight).sum();
-        let going = self.entries.iter().take_while(|entry| {
+        let evicted = self.entries.iter().take_while(|entry| {
             left -= entry.weight();
             left >= kept
         });
-        let count = going.count();
-        for (place, entry) in (self.held_from().index.0 + 1..).zip(self.entries.drain(..count)) {
-            self.evicted.push(LogId::new(entry.term, Index(place)));
+        let count = evicted.count();
+        for (entry_index, entry) in (self.held_from().index.0 + 1..).zip(self.entries.drain(..count)) {
+            self.evicted.push(LogId::new(entry.term, Index(entry_index)));
             if let Body::Membership(membership) = entry.body {
-                self.evicted_memberships.push((Index(place), *membership));
+                self.evicted_memberships.push((Index(entry_index), *membership));
             }
         }
     }
 
-    /// The answer to a read, for a driver whose disk is this value. It is empty if `entries` lacks the first entry.
+    /// Serves a fetch, for a driver that uses this value as its disk. The result is empty if `entries` lacks the first
+    /// entry.
     #[must_use]
     pub fn read(&self, fetch: &Fetch) -> Entries<P> {
         if fetch.first.index <= self.held_from().index {
@@ -143,10 +143,10 @@ impl<P: Payload> Recovered<P> {
         }
     }
 
-    /// Lets one write take effect.
+    /// Applies one write.
     ///
     /// # Errors
-    /// The write does not fit; nothing was changed.
+    /// The write cannot follow the earlier ones. The state is then unchanged.
     pub fn absorb(&mut self, write: Write<P>) -> Result<(), Inconsistent> {
         self.fits(&write)?;
         if let Some(ballot) = write.ballot {
@@ -159,7 +159,7 @@ impl<P: Payload> Recovered<P> {
             self.entries.truncate(self.count_to(last));
             self.entries.drain(..self.count_to(base));
             self.evicted.keep(base, last);
-            self.evicted_memberships.retain(|(place, _)| base < *place && *place <= last);
+            self.evicted_memberships.retain(|(entry_index, _)| base < *entry_index && *entry_index <= last);
         }
         if let Some(base) = write.base {
             self.base = base;
@@ -208,7 +208,7 @@ impl<P: Payload> Recovered<P> {
         self.evicted.last().unwrap_or(self.base.last)
     }
 
-    /// How many of `entries` stand at `index` or before.
+    /// The number of `entries` at or before `index`.
     fn count_to(&self, index: Index) -> usize {
         usize::try_from(index.ahead_of(self.held_from().index)).unwrap_or(usize::MAX).min(self.entries.len())
     }

@@ -1,28 +1,29 @@
-//! Durability tracking: the durable part of the log, and the writes under way.
+//! Durability tracking: the durable prefix of the log, and the pending writes.
 //!
-//! Writes are acknowledged by ticket. A place in the log would not do: the entry at a place may be cut and
-//! another put there while the write of the first is still under way. Here every write remembers how much of
-//! *today's* log the disk will hold once it is done, and a cut lowers that for all of them. So what
-//! [`Durable::to`] names is always a prefix of the log as it is now.
+//! The driver acknowledges writes by ticket, because an index is ambiguous. For example, a new leader may replace 5@1
+//! with 5@2 while 5@1 is still being written. The end of that write must not make 5@2 count as durable.
+//!
+//! So each pending write records how much of the *current* log it makes durable, and a truncation lowers that index for
+//! all of them.
 
 use std::collections::VecDeque;
 
 use crate::types::basic::{Ballot, Index, Ticket};
 
-/// See the file's head.
+/// The state that the disk is known to hold, and the writes that will change it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Durable {
     /// The ballot on disk.
     ballot: Ballot,
-    /// The log up to here is on disk as it stands in memory.
+    /// The disk equals the current log up to this index.
     to: Index,
-    /// Writes handed out and not yet done, in order.
+    /// Unfinished writes, oldest first.
     pending: VecDeque<Pending>,
     /// The newest ticket given out.
     issued: Ticket,
     /// The newest ticket given out for a write that changed the log, and not only the ballot.
     issued_for_log: Ticket,
-    /// The oldest write that was already under way when the disk was last looked after.
+    /// The oldest pending write at the last call of `poll_stall`.
     suspect: Option<Ticket>,
 }
 
@@ -34,7 +35,7 @@ struct Pending {
 }
 
 impl Durable {
-    /// What a disk held at the start.
+    /// Starts with the ballot and the last index that recovery found.
     pub(super) fn restore(ballot: Ballot, last: Index) -> Self {
         let none = Ticket::NONE;
         Self { ballot, to: last, pending: VecDeque::new(), issued: none, issued_for_log: none, suspect: None }
@@ -45,27 +46,27 @@ impl Durable {
         self.ballot
     }
 
-    /// The log up to here is on disk as it stands in memory.
+    /// The index up to which the disk equals the current log.
     pub(crate) fn to(&self) -> Index {
         self.to
     }
 
-    /// How many writes are under way.
+    /// The number of unfinished writes.
     pub(crate) fn pending(&self) -> usize {
         self.pending.len()
     }
 
-    /// The write that everything handed out so far is part of.
+    /// The ticket of the newest write.
     pub(crate) fn issued(&self) -> Ticket {
         self.issued
     }
 
-    /// The write that all changes of the log handed out so far are part of.
+    /// The ticket of the newest write that changed the log.
     pub(crate) fn issued_for_log(&self) -> Ticket {
         self.issued_for_log
     }
 
-    /// A write is handed out, after which the disk holds this ballot and the log up to `last`.
+    /// Registers a write after which the disk holds `ballot` and the log up to `last`.
     pub(super) fn issue(&mut self, ballot: Ballot, last: Index, changes_log: bool) -> Ticket {
         let ticket = Ticket(self.issued.0 + 1);
         self.issued = ticket;
@@ -76,7 +77,7 @@ impl Durable {
         ticket
     }
 
-    /// Everything behind `kept` is no longer what the disk holds or will hold there.
+    /// Records a truncation: no write issued so far counts for an index after `kept`.
     pub(super) fn cut(&mut self, kept: Index) {
         self.to = self.to.min(kept);
         for pending in &mut self.pending {
@@ -84,7 +85,7 @@ impl Durable {
         }
     }
 
-    /// The write with this ticket and all before it are done.
+    /// Records that this write and all earlier ones are durable.
     pub(super) fn written(&mut self, ticket: Ticket) {
         assert!(ticket <= self.issued, "write {} was reported done but never handed out", ticket.0);
         while self.pending.front().is_some_and(|pending| pending.ticket <= ticket) {
@@ -95,7 +96,7 @@ impl Durable {
         }
     }
 
-    /// Looks after the disk: whether a write that was under way at the last look still is.
+    /// Returns whether the oldest pending write was already pending at the previous call.
     pub(super) fn poll_stall(&mut self) -> bool {
         let oldest = self.pending.front().map(|pending| pending.ticket);
         let stalled = oldest.is_some() && oldest == self.suspect;

@@ -1,13 +1,13 @@
-//! The log since the last compaction: all its terms and memberships, and its newest entries. Older entries are on the disk alone.
+//! The log since the last compaction: all its terms and memberships, and its newest entries. Older entries are
+//! *evicted*: they are only on the disk.
 //!
-//! Invariants, asserted where they could break:
-//! - places are contiguous: the entry at `base.index + 1` is the first, and there is no gap;
-//! - terms never fall along the log;
-//! - the membership in force is the last one in the log, or the base's if there is none behind it;
-//! - what `unstable` does not name is exactly what the writes handed out so far make of the disk.
+//! Invariants:
+//! - Indexes are contiguous from `base.index + 1`.
+//! - Terms never decrease along the log.
+//! - The current membership is the last one in the log, or else that of the base.
+//! - After all issued writes, the disk differs from the log only as `unstable` describes.
 //!
-//! This file may not know terms of office, votes, peers or the commit index: its callers see to it that
-//! nothing committed is cut.
+//! `Storage` has the commit index, and asserts that no committed entry is truncated.
 
 use std::collections::VecDeque;
 
@@ -19,18 +19,18 @@ use crate::types::basic::{Body, Entry, Index, LogId, Payload, SnapshotMeta, Term
 use crate::types::entries::{Entries, fitting};
 use crate::types::membership::Membership;
 
-/// See the file's head.
+/// The Raft log of one member.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Log<P> {
-    /// Behind this entry the log starts.
+    /// The last compacted entry.
     base: LogId,
     evicted: Evicted,
-    /// The entries behind the evicted ones, and their weight.
+    /// The entries in memory. They follow the evicted ones, and take `weight` bytes.
     runs: Runs<P>,
     weight: usize,
     /// The term of the last entry, or of the base.
     last_term: Term,
-    /// Memberships by place, ascending. The first stands at or before the base and is always there.
+    /// Memberships by ascending index. The first one always exists, and is at or before the base.
     memberships: VecDeque<(Index, Membership)>,
     unstable: Unstable,
 }
@@ -38,31 +38,31 @@ pub(crate) struct Log<P> {
 /// How the disk will differ from the log once the writes handed out so far are done.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Unstable {
-    /// Entries up to here will be on disk as they are here.
+    /// The disk will equal the log up to this index.
     agreed: Index,
-    /// The last place that will be in use on disk.
+    /// The last index that the disk will hold.
     end: Index,
-    /// What covers the beginning of the log, if that moved since the last write.
+    /// The new base, if it moved since the last write.
     base: Option<Box<SnapshotMeta>>,
 }
 
-/// What a follower's log did with entries from its leader.
+/// The result of [`Log::splice`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Spliced {
-    /// The first entry of before that had to go.
+    /// The first truncated index, if there was a conflict.
     pub(crate) cut: Option<Index>,
-    /// The membership in force is another one now.
+    /// Whether the current membership changed.
     pub(crate) membership_changed: bool,
 }
 
 impl<P: Payload> Log<P> {
-    /// The log that a disk held.
+    /// Builds the log from the recovered state.
     pub(super) fn restore(recovered: Recovered<P>) -> Self {
         let Recovered { base, evicted, evicted_memberships, entries, .. } = recovered;
         let start = evicted.last().unwrap_or(base.last);
         let unstable = Unstable { agreed: start.index, end: start.index, base: None };
         let memberships = [(base.last.index, base.membership)].into_iter().chain(evicted_memberships).collect();
-        let runs = Runs::behind_base(start.index);
+        let runs = Runs::after_base(start.index);
         let mut log = Self { base: base.last, evicted, runs, weight: 0, last_term: start.term, memberships, unstable };
         for entry in entries {
             log.append(entry);
@@ -71,12 +71,12 @@ impl<P: Payload> Log<P> {
         log
     }
 
-    /// The entry behind which the log starts. What stands there and before is committed.
+    /// The last compacted entry. It is committed, and the log starts after it.
     pub(crate) fn base(&self) -> LogId {
         self.base
     }
 
-    /// The entry behind which the log is in memory.
+    /// The entry after which all entries are in memory.
     pub(crate) fn held_from(&self) -> LogId {
         self.evicted.last().unwrap_or(self.base)
     }
@@ -96,7 +96,7 @@ impl<P: Payload> Log<P> {
         LogId::new(self.last_term, self.runs.last())
     }
 
-    /// The term of the entry at `index`, if the log reaches there; the base's own included.
+    /// The term at `index`. `None` before the base and after the last entry.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         let last = self.last();
         if index >= last.index {
@@ -108,12 +108,12 @@ impl<P: Payload> Log<P> {
         self.get(index).map(|entry| entry.term).or_else(|| self.end_of_evicted_term(index).map(|end| end.term))
     }
 
-    /// The id of the entry at `index`, if the log reaches there; the base's own included.
+    /// The ID at `index`. `None` before the base and after the last entry.
     pub(crate) fn id_at(&self, index: Index) -> Option<LogId> {
         self.term_at(index).map(|term| LogId::new(term, index))
     }
 
-    /// Whether this very entry is in the log or is its base.
+    /// Whether the entry `id` is in the log, or is its base.
     pub(crate) fn holds(&self, id: LogId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }
@@ -123,19 +123,19 @@ impl<P: Payload> Log<P> {
         if index > self.base.index { self.runs.get(index) } else { None }
     }
 
-    /// Entries from `from` on, as many as weigh at most `most`, but one at least if there is one.
+    /// Up to `most` bytes of entries starting at `from`, and their weight. The first entry may exceed the limit.
     pub(crate) fn slice(&self, from: Index, most: usize) -> (Entries<P>, usize) {
         assert!(from > self.held_from().index, "entries at {from} are not in memory");
         let (count, weight) = fitting(self.runs.from(from), most);
         (self.runs.lend(from, count), weight)
     }
 
-    /// The entries behind `index`, in order; from the first one in memory on if that is further.
-    pub(crate) fn behind(&self, index: Index) -> impl Iterator<Item = &Entry<P>> {
+    /// The entries after `index` that are in memory.
+    pub(crate) fn after(&self, index: Index) -> impl Iterator<Item = &Entry<P>> {
         self.runs.from(index.next())
     }
 
-    /// What was added one by one can be lent from now on.
+    /// Makes the newly appended entries shareable without a copy.
     pub(super) fn seal(&mut self) {
         self.runs.seal();
     }
@@ -157,24 +157,24 @@ impl<P: Payload> Log<P> {
 
     /// The membership in force.
     pub(crate) fn membership(&self) -> &Membership {
-        &self.memberships.back().expect("there is always the base's").1
+        &self.memberships.back().expect("the base has a membership").1
     }
 
-    /// Where the membership in force stands.
+    /// The index of the current membership.
     pub(crate) fn membership_index(&self) -> Index {
-        self.memberships.back().expect("there is always the base's").0
+        self.memberships.back().expect("the base has a membership").0
     }
 
     /// The membership that is in force at `index`, which must not be before the base.
     pub(crate) fn membership_at(&self, index: Index) -> &Membership {
-        let upto = self.memberships.iter().rev().find(|(place, _)| *place <= index);
-        &upto.expect("there is always the base's").1
+        let upto = self.memberships.iter().rev().find(|(entry_index, _)| *entry_index <= index);
+        &upto.expect("the base has a membership").1
     }
 
-    /// Adds an entry at the end: the leader's verb.
+    /// Adds one entry at the end.
     pub(super) fn append(&mut self, entry: Entry<P>) -> LogId {
         let last = self.last();
-        assert!(entry.term >= last.term, "an entry of term {} behind {last}", entry.term);
+        assert!(entry.term >= last.term, "an entry of term {} after {last}", entry.term);
         let id = LogId::new(entry.term, last.index.next());
         if let Body::Membership(membership) = &entry.body {
             self.memberships.push_back((id.index, (**membership).clone()));
@@ -185,42 +185,44 @@ impl<P: Payload> Log<P> {
         id
     }
 
-    /// Makes the log equal to the leader's from `previous` through the last of `entries`: the follower's verb.
-    /// Entries that are there already stay, and so does what follows them; only a conflict cuts.
+    /// Makes the log contain `entries` after `previous`. Only a conflict truncates, so a delayed append removes
+    /// nothing.
     ///
-    /// The caller has checked that `previous` is held and that the entries are sound.
+    /// The log must hold `previous`, and the entries must be valid.
     pub(super) fn splice(&mut self, previous: LogId, entries: &Entries<P>) -> Spliced {
         assert!(self.holds(previous), "{previous} is not in the log");
         let membership_before = self.membership_index();
-        let places = (previous.index.0 + 1..).map(Index);
-        let known = places.zip(entries).take_while(|(index, entry)| self.term_at(*index) == Some(entry.term)).count();
-        let news = entries.part(known..);
+        let indexes = (previous.index.0 + 1..).map(Index);
+        let known = indexes.zip(entries).take_while(|(index, entry)| self.term_at(*index) == Some(entry.term)).count();
+        let new_entries = entries.part(known..);
         let first = Index(previous.index.0 + known as u64 + 1);
-        let cut = (!news.is_empty() && first <= self.last().index).then_some(first);
+        let cut = (!new_entries.is_empty() && first <= self.last().index).then_some(first);
         if let Some(cut) = cut {
             self.cut(cut);
         }
-        self.append_run(news);
+        self.append_run(new_entries);
         let membership_changed =
             self.membership_index() != membership_before || cut.is_some_and(|cut| self.membership_index() >= cut);
         Spliced { cut, membership_changed }
     }
 
-    /// Adds entries at the end that are shared already.
+    /// Adds a batch at the end, without copying it.
     fn append_run(&mut self, entries: Entries<P>) {
-        let (Some(first), Some(newest), last) = (entries.first(), entries.last(), self.last()) else { return };
-        assert!(first.term >= last.term, "an entry of term {} behind {last}", first.term);
-        for (place, entry) in (last.index.0 + 1..).zip(&entries) {
+        let Some(first) = entries.first() else { return };
+        let newest = entries.last().unwrap_or(first);
+        let last = self.last();
+        assert!(first.term >= last.term, "an entry of term {} after {last}", first.term);
+        for (entry_index, entry) in (last.index.0 + 1..).zip(&entries) {
             self.weight += entry.weight();
             if let Body::Membership(membership) = &entry.body {
-                self.memberships.push_back((Index(place), (**membership).clone()));
+                self.memberships.push_back((Index(entry_index), (**membership).clone()));
             }
         }
         self.last_term = newest.term;
         self.runs.push_run(entries);
     }
 
-    /// The first of `entries`, which follow `previous`, in whose place another entry stands.
+    /// The first index at which `entries`, which follow `previous`, have another term than the log.
     pub(crate) fn first_conflict(&self, previous: Index, entries: &[Entry<P>]) -> Option<Index> {
         let mut index = previous;
         for entry in entries {
@@ -232,7 +234,7 @@ impl<P: Payload> Log<P> {
         None
     }
 
-    /// Forgets the entry at `index` and everything behind it.
+    /// Removes the entry at `index` and all later ones.
     fn cut(&mut self, index: Index) {
         assert!(index > self.base.index, "a cut at {index} would go below the base {}", self.base);
         self.last_term = self.term_at(index.previous()).expect("a cut is within the log");
@@ -241,22 +243,22 @@ impl<P: Payload> Log<P> {
             self.runs.cut(index);
         } else {
             self.evicted.keep(self.base.index, index.previous());
-            self.runs = Runs::behind_base(index.previous());
+            self.runs = Runs::after_base(index.previous());
         }
-        while self.memberships.back().is_some_and(|(place, _)| *place >= index) {
+        while self.memberships.back().is_some_and(|(entry_index, _)| *entry_index >= index) {
             self.memberships.pop_back();
         }
         self.unstable.agreed = self.unstable.agreed.min(index.previous());
     }
 
-    /// Forgets the entries up to `index`, which the log must reach.
+    /// Moves the base to `index`, which must be in the log.
     pub(super) fn compact(&mut self, index: Index) {
         let last = self.id_at(index).expect("compaction stays within the log");
         let membership = self.membership_at(index).clone();
         self.rebase(SnapshotMeta { last, membership });
     }
 
-    /// Forgets the entries up to `index` in memory alone. The log must reach there, and the disk must have been given them.
+    /// Evicts the entries up to `index` from memory. Their write must have been issued.
     pub(super) fn forget(&mut self, index: Index) {
         assert!(index <= self.unstable.agreed, "{index} is forgotten before the disk has it");
         self.evict(index);
@@ -264,14 +266,14 @@ impl<P: Payload> Log<P> {
 
     fn evict(&mut self, index: Index) {
         let first = self.held_from().index.next();
-        for (place, entry) in (first.0..=index.0).zip(self.runs.from(first)) {
-            self.evicted.push(LogId::new(entry.term, Index(place)));
+        for (entry_index, entry) in (first.0..=index.0).zip(self.runs.from(first)) {
+            self.evicted.push(LogId::new(entry.term, Index(entry_index)));
             self.weight -= entry.weight();
         }
         self.runs.forget(index);
     }
 
-    /// Continues behind a snapshot. What follows the very entry at which it stands is kept; else all goes.
+    /// Moves the base to the end of a snapshot. Later entries stay only if the log holds the snapshot's last entry.
     pub(super) fn rebase(&mut self, meta: SnapshotMeta) {
         assert!(meta.last.index >= self.base.index, "the base would go back to {}", meta.last);
         if self.holds(meta.last) {
@@ -280,10 +282,10 @@ impl<P: Payload> Log<P> {
         } else {
             self.evicted = Evicted::default();
             self.weight = 0;
-            self.runs = Runs::behind_base(meta.last.index);
+            self.runs = Runs::after_base(meta.last.index);
             self.last_term = meta.last.term;
             self.memberships.clear();
-            // Nothing behind the old base is vouched for any more: what the disk holds there will be cut.
+            // Any entry after the old base may conflict with the snapshot, so the next write truncates them all.
             self.unstable.agreed = self.unstable.agreed.min(self.base.index);
         }
         self.base = meta.last;
@@ -291,15 +293,15 @@ impl<P: Payload> Log<P> {
         self.begin_memberships(meta.last.index, meta.membership);
     }
 
-    /// The base is at `index`, where this membership is in force.
+    /// Replaces all memberships up to the new base `index` with `membership`.
     fn begin_memberships(&mut self, index: Index, membership: Membership) {
-        while self.memberships.front().is_some_and(|(place, _)| *place <= index) {
+        while self.memberships.front().is_some_and(|(entry_index, _)| *entry_index <= index) {
             self.memberships.pop_front();
         }
         self.memberships.push_front((index, membership));
     }
 
-    /// What the next write says about the log, if it says anything: cut, base, previous, entries.
+    /// Returns the changes since the last call as a write. The caller fills in the ticket and the ballot.
     pub(super) fn take_write(&mut self) -> Option<Write<P>> {
         let last = self.last().index;
         let Unstable { agreed, end, .. } = self.unstable;
@@ -324,17 +326,17 @@ impl<P: Payload> Log<P> {
     pub(crate) fn check(&self) {
         let LogId { mut term, index: held_from } = self.held_from();
         let mut memberships: Vec<_> =
-            self.memberships.iter().filter(|(place, _)| *place <= held_from).cloned().collect();
-        assert!(memberships[0].0 <= self.base.index, "the first membership stands behind the base");
+            self.memberships.iter().filter(|(entry_index, _)| *entry_index <= held_from).cloned().collect();
+        assert!(memberships[0].0 <= self.base.index, "the first membership is after the base");
         assert!(self.evicted.last().is_none_or(|last| last > self.base), "evicted entries stand before the base");
-        let weight: usize = self.behind(held_from).map(Entry::weight).sum();
+        let weight: usize = self.after(held_from).map(Entry::weight).sum();
         assert!(weight == self.weight, "the entries in memory weigh {weight}, not {}", self.weight);
         self.runs.check(held_from);
-        for (place, entry) in (held_from.0 + 1..).zip(self.behind(held_from)) {
-            assert!(entry.term >= term, "terms fall behind {}", self.base);
+        for (entry_index, entry) in (held_from.0 + 1..).zip(self.after(held_from)) {
+            assert!(entry.term >= term, "terms decrease after {}", self.base);
             term = entry.term;
             if let Body::Membership(membership) = &entry.body {
-                memberships.push((Index(place), (**membership).clone()));
+                memberships.push((Index(entry_index), (**membership).clone()));
             }
         }
         assert!(self.last_term == term, "the last term is {term}, not {}", self.last_term);

@@ -1,11 +1,10 @@
-//! The entries of a log in memory, held in runs that can be lent without a copy.
+//! The entries in memory, stored in *runs*: batches that can be shared without a copy.
 //!
-//! What is added one by one gathers in the open run, and [`Runs::seal`] closes it; what a leader sent is a run already.
-//! So a batch is laid down once, and from then on the log, the disk and all peers hold the same one. How entries are
-//! divided into runs changes no answer, and is no part of what is compared and hashed.
+//! Single entries gather in the open run until [`Runs::seal`] closes it. A batch from the leader is already a closed
+//! run. The log, the disk write and all messages then share that run. Run boundaries do not affect queries, equality or
+//! hash.
 //!
-//! Invariants, asserted by [`Runs::check`]: places are contiguous through all runs and the open one; no closed run is
-//! empty. This file may not know terms, memberships or what the disk holds.
+//! [`Runs::check`] asserts that indexes are contiguous across all runs, and that no closed run is empty.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -13,16 +12,16 @@ use std::hash::{Hash, Hasher};
 use crate::types::basic::{Entry, Index};
 use crate::types::entries::Entries;
 
-/// The most entries of a run that was gathered here. A run leaves memory as a whole, so this is also how many entries
-/// can outstay their compaction.
+/// The most entries in the open run. A run is freed as a whole, so this also bounds the compacted entries that it keeps
+/// alive.
 const RUN_ENTRIES: usize = 1024;
 
-/// See the file's head.
+/// Consecutive entries, addressed by log index.
 #[derive(Clone, Debug)]
 pub(crate) struct Runs<P> {
     closed: VecDeque<Run<P>>,
     open: Vec<Entry<P>>,
-    /// The place of the first entry in the open run, or of the next one if that is empty.
+    /// The index at which the open run starts, even if it is empty.
     open_first: Index,
 }
 
@@ -33,12 +32,12 @@ struct Run<P> {
 }
 
 impl<P> Runs<P> {
-    /// No entries yet; the first will stand behind `base`.
-    pub(crate) fn behind_base(base: Index) -> Self {
+    /// An empty list whose first entry will follow `base`.
+    pub(crate) fn after_base(base: Index) -> Self {
         Self { closed: VecDeque::new(), open: Vec::new(), open_first: base.next() }
     }
 
-    /// The place of the last entry, or of the base.
+    /// The index of the last entry, or of the base.
     pub(crate) fn last(&self) -> Index {
         Index(self.open_first.0 + self.open.len() as u64 - 1)
     }
@@ -66,7 +65,7 @@ impl<P> Runs<P> {
         self.close(entries);
     }
 
-    /// Closes the open run: all that is here can be lent without a copy.
+    /// Closes the open run, so that its entries can be shared.
     pub(crate) fn seal(&mut self) {
         if !self.open.is_empty() {
             let entries = self.open.drain(..).collect();
@@ -82,7 +81,7 @@ impl<P> Runs<P> {
         }
     }
 
-    /// So many entries from `from` on: lent if they lie within one closed run, else copied.
+    /// `count` entries starting at `from`. They are shared if they lie within one closed run, and copied otherwise.
     pub(crate) fn lend(&self, from: Index, count: usize) -> Entries<P>
     where
         P: Clone,
@@ -96,7 +95,7 @@ impl<P> Runs<P> {
         self.from(from).take(count).cloned().collect()
     }
 
-    /// All entries from `from` on, lent if they lie within one closed run.
+    /// Like `lend`, for all entries starting at `from`.
     pub(crate) fn lend_rest(&self, from: Index) -> Entries<P>
     where
         P: Clone,
@@ -104,7 +103,7 @@ impl<P> Runs<P> {
         self.lend(from, distance(from, self.last().next().max(from)))
     }
 
-    /// The entries from `from` on, in order; from the first one on if that is further.
+    /// The stored entries whose index is at least `from`.
     pub(crate) fn from(&self, from: Index) -> impl Iterator<Item = &Entry<P>> {
         let position = if from >= self.open_first { self.closed.len() } else { self.run_of(from).unwrap_or(0) };
         let closed = self.closed.range(position..).map(move |run| {
@@ -115,7 +114,7 @@ impl<P> Runs<P> {
         closed.flatten().chain(&self.open[skipped..])
     }
 
-    /// Forgets the entry at `index` and everything behind it.
+    /// Removes the entry at `index` and all later ones.
     pub(crate) fn cut(&mut self, index: Index) {
         if index >= self.open_first {
             return self.open.truncate(distance(self.open_first, index));
@@ -146,17 +145,17 @@ impl<P> Runs<P> {
         }
     }
 
-    /// Which closed run holds `index`.
+    /// The position of the closed run that holds `index`.
     fn run_of(&self, index: Index) -> Option<usize> {
         if index >= self.open_first {
             return None;
         }
-        // Nearly every look is at one of the two newest runs.
+        // Nearly every lookup hits one of the two newest runs.
         let runs = self.closed.len();
         let newest = self.closed.iter().rev().take(2).position(|run| run.first <= index);
         match newest {
             Some(back) => Some(runs - 1 - back),
-            // Evictions look at the oldest one.
+            // Eviction looks up the oldest run.
             None if self.closed.get(1).is_some_and(|second| index < second.first) => {
                 (self.closed[0].first <= index).then_some(0)
             }
@@ -175,7 +174,7 @@ impl<P> Runs<P> {
     }
 }
 
-/// How far `index` is behind `first`, which is not after it.
+/// The offset of `index` from `first`, which must not be greater.
 fn distance(first: Index, index: Index) -> usize {
     usize::try_from(index.0 - first.0).unwrap_or(usize::MAX)
 }

@@ -41,7 +41,7 @@ impl<P: Payload> Storage<P> {
         if let Some(loaded) = loaded.filter(|loaded| loaded.last.index > commit) {
             commit = loaded.last.index;
             if !log.holds(loaded.last) {
-                // The snapshot was installed, but the crash came before the log took note.
+                // The member crashed after it saved a peer's snapshot, but before it wrote the new base to the log.
                 durable.cut(log.base().index);
                 log.rebase(loaded);
             }
@@ -98,17 +98,17 @@ impl<P: Payload> Storage<P> {
         self.log.id_at(self.commit).expect("the commit index is within the log")
     }
 
-    /// The membership by whose majorities this member decides: the newest in its log, committed or not.
+    /// The membership whose majorities elect and commit: the newest in the log, committed or not.
     pub(crate) fn deciding_membership(&self) -> &Membership {
         self.log.membership()
     }
 
-    /// Whether an entry of the present term is committed: only then a leader knows all that is.
+    /// Whether an entry of the current term is committed. Only then is a leader's commit index up to date.
     pub(crate) fn has_committed_in_term(&self) -> bool {
         self.log.term_at(self.commit) == Some(self.ballot.term)
     }
 
-    /// Whether a change is not through yet.
+    /// Whether the current membership is joint or uncommitted.
     pub(crate) fn is_changing(&self) -> bool {
         self.log.membership().is_joint() || self.log.membership_index() > self.commit
     }
@@ -153,7 +153,7 @@ impl<P: Payload> Storage<P> {
         self.applied = index;
     }
 
-    /// Forgets what a snapshot of the state covers.
+    /// Discards the entries up to `index`, which a snapshot covers. Ignores an index that is compacted or not applied.
     pub(crate) fn compact(&mut self, index: Index) {
         if index > self.log.base().index && index <= self.applied {
             self.log.compact(index);
@@ -221,7 +221,7 @@ impl<P: Payload> Storage<P> {
         self.durable.renumber(done);
     }
 
-    /// The order of places and terms.
+    /// Asserts the invariants of the log, and the order of all indexes and terms.
     pub(crate) fn check(&self) {
         self.log.check();
         let base = self.log.base();

@@ -8,7 +8,7 @@ use crate::storage::disk::Recovered;
 use crate::testing::SafetyProperty;
 use crate::types::basic::{Index, Payload, Ticket};
 
-/// What is durable, and what is on its way.
+/// The durable state and the pending writes of a simulated disk.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Disk<P> {
     durable: Recovered<P>,
@@ -20,13 +20,13 @@ impl<P: Payload> Disk<P> {
         Self { durable, pending: VecDeque::new() }
     }
 
-    /// What a crash now would leave at least.
+    /// The state that is certain to survive a crash.
     #[must_use]
     pub fn durable(&self) -> &Recovered<P> {
         &self.durable
     }
 
-    /// Marks entries as lost, as a recovery would after damage behind acknowledged data.
+    /// Removes the entries starting at `from`, and marks them as missing, as recovery does after disk damage.
     pub fn damage(&mut self, from: Index) {
         let missing = self.durable.last();
         let kept = usize::try_from(from.0 - 1 - self.durable.base.last.index.0).expect("behind the base");
@@ -34,7 +34,7 @@ impl<P: Payload> Disk<P> {
         self.durable.missing = Some(missing);
     }
 
-    /// Writes on their way.
+    /// The number of unfinished writes.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.pending.len()
@@ -44,7 +44,7 @@ impl<P: Payload> Disk<P> {
         self.pending.push_back(write);
     }
 
-    /// The oldest write becomes durable.
+    /// Makes the oldest pending write durable.
     pub(super) fn finish(&mut self) -> Option<Ticket> {
         let write = self.pending.pop_front()?;
         let ticket = write.ticket;
@@ -69,53 +69,59 @@ impl<P: Payload> Disk<P> {
         }
     }
 
-    /// Once everything on its way is durable, the disk holds what the core believes; right after a drain.
+    /// Asserts that the pending writes will make the disk equal to the core's state. Call it right after a drain.
     pub(super) fn check_will_equal(&self, raft: &Raft<P>) {
-        let promise = SafetyProperty::MirrorEqualsDisk;
+        let property = SafetyProperty::MirrorEqualsDisk;
         let mut future = self.durable.clone();
         for write in &self.pending {
             let absorbed = future.absorb(write.clone());
-            assert!(absorbed.is_ok(), "{promise}: writes follow each other, but {absorbed:?}");
+            assert!(absorbed.is_ok(), "{property}: writes follow each other, but {absorbed:?}");
         }
         let ballot = future.ballot;
         let base = future.base.last;
         let last = future.last();
         assert!(
             ballot == raft.storage().ballot(),
-            "{promise}: it will hold the ballot {ballot}, not {}",
+            "{property}: it will hold the ballot {ballot}, not {}",
             raft.storage().ballot()
         );
         assert!(
             base == raft.storage().log().base(),
-            "{promise}: it will start behind {base}, not {}",
+            "{property}: it will start behind {base}, not {}",
             raft.storage().log().base()
         );
         assert!(
             last == raft.storage().log().last(),
-            "{promise}: it will end at {last}, not {}",
+            "{property}: it will end at {last}, not {}",
             raft.storage().log().last()
         );
-        assert!(future.membership() == raft.storage().log().membership(), "{promise}: it will hold another membership");
+        assert!(
+            future.membership() == raft.storage().log().membership(),
+            "{property}: it will hold another membership"
+        );
         for (index, entry) in (base.index.0 + 1..).map(Index).zip(&future.entries) {
             let is_same = index <= raft.held_from() || raft.storage().log().get(index) == Some(entry);
             assert!(
                 is_same && raft.storage().log().term_at(index) == Some(entry.term),
-                "{promise}: it will hold another entry at {index}"
+                "{property}: it will hold another entry at {index}"
             );
         }
     }
 
-    /// What the core believes to be durable is.
+    /// Asserts that the disk holds the ballot and the entries that the core considers durable.
     pub(super) fn check_mirror(&self, raft: &Raft<P>) {
-        let promise = SafetyProperty::MirrorEqualsDisk;
+        let property = SafetyProperty::MirrorEqualsDisk;
         let start = self.durable.base.last.index;
         let to = raft.storage().durable().to();
         let last = self.durable.last();
-        assert!(raft.storage().durable().ballot() == self.durable.ballot, "{promise}: the mirror holds another ballot");
-        assert!(to <= last.index, "{promise}: the mirror believes in {to}, the disk ends at {last}");
-        for (place, entry) in (start.0 + 1..=to.0).zip(&self.durable.entries) {
-            let in_memory = raft.storage().log().get(Index(place));
-            assert!(in_memory.is_none_or(|held| held == entry), "{promise}: they hold another entry at {place}");
+        assert!(
+            raft.storage().durable().ballot() == self.durable.ballot,
+            "{property}: the mirror holds another ballot"
+        );
+        assert!(to <= last.index, "{property}: the mirror believes in {to}, the disk ends at {last}");
+        for (entry_index, entry) in (start.0 + 1..=to.0).zip(&self.durable.entries) {
+            let in_memory = raft.storage().log().get(Index(entry_index));
+            assert!(in_memory.is_none_or(|held| held == entry), "{property}: they hold another entry at {entry_index}");
         }
     }
 }

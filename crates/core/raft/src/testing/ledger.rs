@@ -10,7 +10,7 @@ use crate::types::basic::{Body, Index, LogId, Payload, Tag, Term};
 use crate::types::node_id::NodeId;
 use crate::volatile::roles::RoleState;
 
-/// See the file's head.
+/// A record of all leaders, committed entries, proposals and pending reads.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Ledger<P> {
     leaders: BTreeMap<Term, NodeId>,
@@ -26,7 +26,7 @@ pub struct Ledger<P> {
 struct Fact<P> {
     term: Term,
     body: Body<P>,
-    /// The term of whoever applied it first: it was committed in this term or before.
+    /// The lowest term in which a member applied the entry. It was committed in this term or earlier.
     known_in: Term,
 }
 
@@ -44,13 +44,13 @@ impl<P> Default for Ledger<P> {
 }
 
 impl<P: Payload> Ledger<P> {
-    /// How far anybody has applied.
+    /// The highest index that any member has applied.
     #[must_use]
     pub fn committed(&self) -> Index {
         self.committed.keys().next_back().copied().unwrap_or_default()
     }
 
-    /// How many leaders there were.
+    /// The number of terms that had a leader.
     #[must_use]
     pub fn elections(&self) -> usize {
         self.leaders.len()
@@ -95,7 +95,7 @@ impl<P: Payload> Ledger<P> {
         self.reads.retain(|(reader, _), _| *reader != id);
     }
 
-    /// If this member leads, it may; and it holds what it must.
+    /// If this member leads, asserts that it is the only leader of its term and has all committed entries.
     pub(super) fn check_leader(&mut self, id: NodeId, raft: &Raft<P>) {
         if !matches!(raft.role_state(), RoleState::Leader(_)) {
             return;
@@ -106,30 +106,30 @@ impl<P: Payload> Ledger<P> {
         for (&index, fact) in self.committed.iter().filter(|(_, fact)| fact.known_in < term) {
             let held =
                 index <= raft.storage().log().base().index || raft.storage().log().term_at(index) == Some(fact.term);
-            let promise = SafetyProperty::LeaderCompleteness;
-            assert!(held, "{promise}: {id} leads term {term} without the committed entry {index}@{}", fact.term);
+            let property = SafetyProperty::LeaderCompleteness;
+            assert!(held, "{property}: {id} leads term {term} without the committed entry {index}@{}", fact.term);
         }
     }
 
-    /// What a drain told the world.
+    /// Records the effects of a drain, and checks them against the history.
     pub(super) fn note(&mut self, id: NodeId, raft: &Raft<P>, effects: &Effects<P>) {
         for &(tag, index, term) in &effects.proposed {
             self.proposed.insert(tag, LogId::new(term, index));
         }
         for committed in &effects.apply {
-            let place = committed.index;
+            let entry_index = committed.index;
             let fact =
                 Fact { term: committed.term, body: committed.body.clone(), known_in: raft.storage().ballot().term };
-            let denied = self.overwritten.contains(&LogId::new(fact.term, place));
-            assert!(!denied, "{}: {place} was reported overwritten", SafetyProperty::RefusedIsRefused);
-            let known = self.committed.entry(place).or_insert_with(|| fact.clone());
+            let denied = self.overwritten.contains(&LogId::new(fact.term, entry_index));
+            assert!(!denied, "{}: {entry_index} was reported overwritten", SafetyProperty::RefusedIsRefused);
+            let known = self.committed.entry(entry_index).or_insert_with(|| fact.clone());
             let same = known.term == fact.term && known.body == fact.body;
-            let promise = SafetyProperty::StateMachineSafety;
-            assert!(same, "{promise}: {id} applies {fact:?} at {place}, where {known:?} was applied before");
+            let property = SafetyProperty::StateMachineSafety;
+            assert!(same, "{property}: {id} applies {fact:?} at {entry_index}, where {known:?} was applied before");
             known.known_in = known.known_in.min(fact.known_in);
             if let Some(tag) = committed.tag {
-                // The end of a change of voters stands behind the place where it was put.
-                self.proposed.insert(tag, LogId::new(committed.term, place));
+                // A change of voters is acknowledged at its settled entry, after the index that was first reported.
+                self.proposed.insert(tag, LogId::new(committed.term, entry_index));
                 let first = self.acknowledged.insert(tag);
                 assert!(first, "{}: {tag:?} is acknowledged twice", SafetyProperty::StateMachineSafety);
             }
@@ -145,8 +145,8 @@ impl<P: Payload> Ledger<P> {
         }
         for &(tag, index) in &effects.reads {
             let least = self.reads.remove(&(id, tag)).expect("a read is answered once, and only if asked");
-            let promise = SafetyProperty::FreshReads;
-            assert!(index >= least, "{promise}: {id} serves at {index}, but {least} was applied before it began");
+            let property = SafetyProperty::FreshReads;
+            assert!(index >= least, "{property}: {id} serves at {index}, but {least} was applied before it began");
         }
     }
 }

@@ -1,8 +1,7 @@
-//! A whole ensemble as one plain value: members, their disks, the wire between them, and a ledger of what
-//! must stay true. No time and no randomness: whoever drives it picks what happens next.
+//! A whole ensemble as one plain value: members, disks, messages in flight, and a history for the safety checks.
 //!
-//! For golden scripts (a person picks), the random walker (a generator picks) and model checkers (everything
-//! is picked): `Clone + Eq + Hash`. Only compiled for tests and with the feature `testing`.
+//! The caller chooses each next event: a golden script, the random walker or the model checker. This module is compiled
+//! only for tests and with the feature `testing`.
 
 mod disk;
 mod ledger;
@@ -16,8 +15,7 @@ pub use disk::Disk;
 pub use ledger::Ledger;
 pub use properties::SafetyProperty;
 
-use crate::interface::effects::Fetch;
-use crate::interface::effects::{Effects, Outgoing};
+use crate::interface::effects::{Effects, Fetch, Outgoing};
 use crate::interface::input::Input;
 use crate::raft::Raft;
 use crate::storage::disk::Recovered;
@@ -44,17 +42,17 @@ impl Payload for String {
 /// An ensemble.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Cluster<P> {
-    /// Everybody who was ever added.
+    /// All members that were ever added.
     pub members: BTreeMap<NodeId, Member<P>>,
-    /// Messages under way, in the order in which they left.
+    /// Messages in flight, in the order of sending.
     pub wire: VecDeque<Envelope<P>>,
     /// Snapshots under way.
     pub snapshots: VecDeque<SnapshotUnderWay>,
-    /// What must stay true, whatever happens.
+    /// The history for the safety checks.
     pub ledger: Ledger<P>,
 }
 
-/// One member: the core, and what a driver would keep beside it.
+/// One member: the core and the state of its driver.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Member<P> {
     /// Its settings.
@@ -65,11 +63,11 @@ pub struct Member<P> {
     pub disk: Disk<P>,
     /// Messages that wait for the disk.
     pub held: VecDeque<Outgoing<P>>,
-    /// Reads under way, each with what the disk held when it began.
+    /// Pending reads, each with the entries that the disk held when it began.
     pub fetches: Vec<(Fetch, Entries<P>)>,
     /// The newest durable snapshot of its state.
     pub snapshot: Option<SnapshotMeta>,
-    /// How far its state has applied the log.
+    /// The applied index of the state machine.
     pub applied: Index,
     /// The newest write reported done since the start.
     done: Ticket,
@@ -78,11 +76,11 @@ pub struct Member<P> {
 /// A snapshot on its way.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct SnapshotUnderWay {
-    /// Who sends it.
+    /// The sender.
     pub from: NodeId,
-    /// Who needs it.
+    /// The receiver.
     pub to: NodeId,
-    /// What it is.
+    /// The snapshot's metadata.
     pub meta: SnapshotMeta,
 }
 
@@ -146,13 +144,13 @@ impl<P: Payload> Cluster<P> {
         self.members.get(&id).is_some_and(|member| member.raft.is_some())
     }
 
-    /// Something happens to `id`, and is drained at once. Nothing happens to a member that is down.
+    /// Steps and drains `id`. A member that is down ignores the input.
     pub fn input(&mut self, id: NodeId, input: Input<P>) -> Effects<P> {
         self.step(id, input);
         self.drain(id)
     }
 
-    /// Something happens to `id`; what follows from it is owed.
+    /// Steps `id` without a drain, and checks its invariants.
     pub fn step(&mut self, id: NodeId, input: Input<P>) {
         let Some(raft) = self.members.get_mut(&id).and_then(|member| member.raft.as_mut()) else {
             return;
@@ -165,7 +163,7 @@ impl<P: Payload> Cluster<P> {
         self.ledger.check_leader(id, raft);
     }
 
-    /// Takes what `id` owes, and does with it what a driver would. Returns it, to be shown.
+    /// Drains `id`, and handles the effects as a driver would. Returns them for display.
     pub fn drain(&mut self, id: NodeId) -> Effects<P> {
         let Some(member) = self.members.get_mut(&id) else {
             return Effects::default();
@@ -191,7 +189,7 @@ impl<P: Payload> Cluster<P> {
         effects
     }
 
-    /// Moves what a drain of `id` sent to where it waits, and holds what it said against the disks.
+    /// Queues the messages, reads and snapshots of a drain, and checks a leader's commits against the disks.
     fn hand_out(&mut self, id: NodeId, effects: &Effects<P>) {
         let leads = |raft: &Raft<P>| matches!(raft.role_state(), RoleState::Leader(_));
         if let Some(newest) = effects.apply.last()
@@ -230,7 +228,7 @@ impl<P: Payload> Cluster<P> {
             return Effects::default();
         };
         member.done = ticket;
-        // A gate opens in order: what was held later waits for later writes, or for none at all.
+        // Release the messages whose write is now durable, in their original order.
         let (ready, held) = std::mem::take(&mut member.held).into_iter().partition(|held| held.after <= ticket);
         member.held = held;
         let ready: VecDeque<Outgoing<P>> = ready;
@@ -238,14 +236,14 @@ impl<P: Payload> Cluster<P> {
         self.input(id, Input::Written(ticket))
     }
 
-    /// The message at this position of the wire arrives, out of order if need be.
+    /// Delivers the message at this position of `wire`. Returns it with the receiver's effects.
     pub fn deliver(&mut self, position: usize) -> Option<(Envelope<P>, Effects<P>)> {
         let envelope = self.wire.remove(position)?;
         let effects = self.input(envelope.to, Input::Received(envelope.clone()));
         Some((envelope, effects))
     }
 
-    /// A snapshot under way arrives, or is lost. The effects are the receiver's and the sender's.
+    /// Delivers or loses a snapshot. Returns the effects of the receiver and of the sender.
     pub fn deliver_snapshot(&mut self, position: usize, arrives: bool) -> Option<(Effects<P>, Effects<P>)> {
         let SnapshotUnderWay { from, to, meta } = self.snapshots.remove(position)?;
         let delivered = arrives && self.is_running(to);
@@ -262,7 +260,7 @@ impl<P: Payload> Cluster<P> {
         Some((installed, self.input(from, Input::SnapshotSent { to, at, delivered })))
     }
 
-    /// `id` makes a snapshot of its state, as far as it is applied and its disk has the log, and compacts.
+    /// Takes a snapshot on `id` and compacts its log, up to `upto` but only for applied and durable entries.
     pub fn compact(&mut self, id: NodeId, upto: Index) -> Effects<P> {
         let Some(member) = self.members.get_mut(&id) else {
             return Effects::default();
@@ -275,7 +273,7 @@ impl<P: Payload> Cluster<P> {
         if newer && let Some(meta) = raft.meta_at(upto) {
             member.snapshot = Some(meta);
         }
-        // As a driver does that lets the log go behind its newest snapshot, or behind the one before.
+        // Like a real driver, this may compact to an index before the newest snapshot.
         let covered = raft.meta_at(upto).or_else(|| member.snapshot.clone());
         match covered {
             Some(meta) => self.input(id, Input::Compact(meta)),
@@ -283,7 +281,7 @@ impl<P: Payload> Cluster<P> {
         }
     }
 
-    /// The read of `id` at this position ends, or fails.
+    /// Completes or fails the pending read of `id` at this position.
     pub fn finish_fetch(&mut self, id: NodeId, position: usize, succeeds: bool) -> Option<Fetch> {
         let fetches = &mut self.members.get_mut(&id)?.fetches;
         let (fetch, entries) = (position < fetches.len()).then(|| fetches.remove(position))?;
@@ -291,7 +289,7 @@ impl<P: Payload> Cluster<P> {
         Some(fetch)
     }
 
-    /// `id` dies. Of its writes under way the oldest `survive` reach the disk all the same.
+    /// Crashes `id`. The oldest `survive` pending writes still reach the disk.
     pub fn crash(&mut self, id: NodeId, survive: usize) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
@@ -301,7 +299,7 @@ impl<P: Payload> Cluster<P> {
         member.fetches.clear();
         member.disk.crash(survive);
         self.ledger.forget_reads(id);
-        // Whoever was sending or receiving a snapshot hears that nothing came of it.
+        // Snapshot transfers from or to this member fail.
         while let Some(position) =
             self.snapshots.iter().position(|under_way| under_way.from == id || under_way.to == id)
         {
@@ -325,9 +323,8 @@ impl<P: Payload> Cluster<P> {
         self.drain(id)
     }
 
-    /// Forgets what decides nothing and yet differs between histories that came to the same: the order on a
-    /// wire that keeps none, how many writes there were before, and why everybody stands as they do. With it a
-    /// model checker sees that it has been somewhere before.
+    /// Normalizes the data that affect no decision: the order of messages, ticket numbers and causes of roles. The
+    /// model checker then recognizes equivalent states.
     pub fn forget_history(&mut self) {
         for member in self.members.values_mut() {
             let done = std::mem::take(&mut member.done);
@@ -346,43 +343,43 @@ impl<P: Payload> Cluster<P> {
         });
     }
 
-    /// What a leader calls committed is on the disks of a majority, by a membership that is in force in its log
-    /// where the entry stands or behind it. (By which of them it counted, nobody can tell afterwards.)
+    /// Asserts that an entry that the leader committed is durable on a majority. Any membership at or after the entry
+    /// counts, because the one that the leader used is no longer known.
     fn check_committed(&self, raft: &Raft<P>, id: LogId) {
-        let promise = SafetyProperty::CommittedIsDurable;
+        let property = SafetyProperty::CommittedIsDurable;
         let holders = self.holders(id);
         let held = |membership: &Membership| quorum::is_majority(membership, |id| holders.contains(&id));
         let behind =
             (id.index.0 + 1..=raft.last().index.0).map(|place| raft.storage().log().membership_at(Index(place)));
         let is_held = held(raft.storage().log().membership_at(id.index)) || behind.into_iter().any(held);
-        assert!(is_held, "{promise}: {id} is on the disks of {holders:?} only");
+        assert!(is_held, "{property}: {id} is on the disks of {holders:?} only");
     }
 
-    /// What was acknowledged last, and so everything before it, is on the disks of a majority still: by one of
-    /// the memberships on those disks, or by what it will be when it is settled.
+    /// Asserts that the last acknowledged entry is still durable on a majority of the new voters of some membership on
+    /// those disks.
     fn check_acknowledged(&self) {
         let Some(id) = self.ledger.last_acknowledged() else {
             return;
         };
-        let promise = SafetyProperty::AcknowledgedSurvives;
+        let property = SafetyProperty::AcknowledgedSurvives;
         let holders = self.holders(id);
         let held = |membership: &Membership| {
             let count = membership.voters.intersection(&holders).count();
             count >= quorum::majority(membership.voters.len())
         };
         let is_held = holders.iter().any(|holder| self.members[holder].memberships_from(id.index).any(held));
-        assert!(is_held, "{promise}: {id} is on the disks of {holders:?} only");
+        assert!(is_held, "{property}: {id} is on the disks of {holders:?} only");
     }
 
-    /// Whose disks hold an entry.
+    /// The members whose disks hold the entry `id`.
     fn holders(&self, id: LogId) -> BTreeSet<NodeId> {
         self.members.iter().filter(|(_, member)| member.holds(id)).map(|(&id, _)| id).collect()
     }
 
-    /// Asserts everything that must hold of the ensemble as a whole.
+    /// Asserts the invariants of each member and of the whole ensemble.
     ///
     /// # Panics
-    /// Something does not hold.
+    /// An invariant is violated.
     pub fn check(&self) {
         for (id, raft) in self.running() {
             raft.check();
@@ -397,7 +394,7 @@ impl<P: Payload> Cluster<P> {
         }
     }
 
-    /// Whether a read or proposal with this tag was ever answered; see [`Ledger`].
+    /// Whether the proposal with this tag was reported as committed.
     #[must_use]
     pub fn is_acknowledged(&self, tag: Tag) -> bool {
         self.ledger.is_acknowledged(tag)
@@ -405,22 +402,22 @@ impl<P: Payload> Cluster<P> {
 }
 
 impl<P: Payload> Member<P> {
-    /// Its newest snapshot, or a new one where the log cannot be read from there.
+    /// The member's newest snapshot, or a new one if the log after that snapshot cannot be sent.
     fn snapshot_to_send(&mut self) -> SnapshotMeta {
-        let raft = self.raft.as_ref().expect("who sends runs");
+        let raft = self.raft.as_ref().expect("the sender is running");
         let reaches = |snapshot: &SnapshotMeta| snapshot.last.index >= raft.sendable_from();
         if let Some(snapshot) = self.snapshot.clone().filter(reaches) {
             return snapshot;
         }
         let newest = raft
             .meta_at(self.applied.min(raft.storage().durable().to()))
-            .expect("what is applied and durable is in the log");
+            .expect("an applied and durable entry is in the log");
         self.snapshot = Some(newest.clone());
         newest
     }
 
-    /// Whether its disk holds this entry, in its log or covered by a snapshot, or held it before it was damaged:
-    /// whoever knows of the damage helps nobody to be elected without it.
+    /// Whether the disk holds this entry in its log or a snapshot. An entry that is known to be lost counts too,
+    /// because the member votes for no candidate without it.
     fn holds(&self, id: LogId) -> bool {
         let log = self.disk.durable();
         let start = log.base.last.index.max(self.snapshot.as_ref().map_or(Index::ZERO, |snapshot| snapshot.last.index));
@@ -431,7 +428,7 @@ impl<P: Payload> Member<P> {
         id.index <= start || lost || entry.is_some_and(|entry| entry.term == id.term)
     }
 
-    /// The memberships on its disk that are in force at this place or behind it.
+    /// The memberships on the disk that apply at `index` or later.
     fn memberships_from(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let log = self.disk.durable();
         let mut found = vec![&log.base.membership];
@@ -448,7 +445,7 @@ impl<P: Payload> Member<P> {
     }
 }
 
-/// Two logs that hold the same entry hold the same entries before it.
+/// Asserts Log Matching: two logs with the same entry have the same entries before it.
 fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
     let start = one.storage().log().base().index.max(other.storage().log().base().index);
     let mut index = one.storage().log().last().index.min(other.storage().log().last().index);
@@ -459,11 +456,11 @@ fn check_logs_match<P: Payload>(one: &Raft<P>, other: &Raft<P>) {
         let same_term = one.storage().log().term_at(index) == other.storage().log().term_at(index);
         if same || same_term {
             let id: Option<LogId> = one.storage().log().id_at(index);
-            let promise = SafetyProperty::LogMatching;
+            let property = SafetyProperty::LogMatching;
             let one = one.id();
             let other = other.id();
             let agree = same_term && left.zip(right).is_none_or(|(left, right)| left == right);
-            assert!(agree, "{promise}: {one} and {other} disagree at {id:?}");
+            assert!(agree, "{property}: {one} and {other} disagree at {id:?}");
             same = true;
         }
         index = index.previous();

@@ -2,31 +2,31 @@
 
 use std::fmt::{self, Display, Formatter};
 
-/// Something that must hold whatever happens. An assertion that finds it broken begins with its name.
+/// A property that holds under all faults. The message of an assertion that checks it begins with its name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum SafetyProperty {
-    /// Nobody ever becomes leader of a term that had another leader.
+    /// Each term has at most one leader.
     OneLeaderPerTerm,
     /// Two logs that hold the same entry hold the same entries before it.
     LogMatching,
-    /// Whoever becomes leader holds everything that was committed in earlier terms.
+    /// A leader has all entries that were committed in earlier terms.
     LeaderCompleteness,
-    /// Whatever anybody applies at a place is what everybody applies there.
+    /// All members apply the same entry at each index.
     StateMachineSafety,
     /// When a leader says that an entry is committed, the disks of a majority hold it.
     CommittedIsDurable,
-    /// What a proposer was told to be committed stays on the disks of a majority.
+    /// An entry that was reported as committed stays on the disks of a majority.
     AcknowledgedSurvives,
-    /// A read is answered at a place no earlier than anything applied before it began.
+    /// The index of a read covers every entry that any member applied before the read began.
     FreshReads,
-    /// What was reported as overwritten is never applied, and nothing is both.
+    /// A proposal that is reported as overwritten is never applied.
     RefusedIsRefused,
-    /// A member never believes in more than its disk holds, and its writes make its disk equal to its log.
+    /// The disk holds every entry that the member considers durable, and the pending writes make it equal to the log.
     MirrorEqualsDisk,
 }
 
 impl SafetyProperty {
-    /// All of them.
+    /// All properties.
     pub const ALL: [Self; 9] = [
         Self::OneLeaderPerTerm,
         Self::LogMatching,
@@ -39,7 +39,7 @@ impl SafetyProperty {
         Self::MirrorEqualsDisk,
     ];
 
-    /// Its name.
+    /// The name that begins the messages of its assertions.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -55,10 +55,10 @@ impl SafetyProperty {
         }
     }
 
-    /// Which promise a failed assertion speaks of, if it speaks of one.
+    /// The property that the message of a failed assertion names, if any.
     #[must_use]
     pub fn broken_by(assertion: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|promise| assertion.starts_with(promise.name()))
+        Self::ALL.into_iter().find(|property| assertion.starts_with(property.name()))
     }
 }
 

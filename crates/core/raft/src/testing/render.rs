@@ -16,7 +16,7 @@ fn body<P: Display>(body: &Body<P>) -> String {
     }
 }
 
-/// `3@1 noop, 4@1 x`, given where the first one stands.
+/// `3@1 noop, 4@1 x`, given the index of the first entry.
 fn entries<P: Display>(first: Index, entries: &[Entry<P>]) -> String {
     let show = |(index, entry): (u64, &Entry<P>)| format!("{index}@{} {}", entry.term, body(&entry.body));
     (first.0..).zip(entries).map(show).collect::<Vec<_>>().join(", ")
@@ -80,10 +80,10 @@ fn write<P: Display>(write: &Write<P>) -> String {
     format!("writes #{}: {}", write.ticket.0, parts.join("; "))
 }
 
-/// Everything that one drain of `id` told, but for its messages: those are shown when they arrive.
+/// The effects of one drain, except for messages, which are shown when they arrive.
 ///
 /// # Panics
-/// Never: a string takes everything.
+/// Never: writing to a string cannot fail.
 #[must_use]
 pub fn effects<P: Payload + Display>(id: NodeId, effects: &Effects<P>) -> String {
     let mut lines: Vec<String> = effects.events.iter().map(ToString::to_string).collect();
@@ -103,15 +103,15 @@ pub fn effects<P: Payload + Display>(id: NodeId, effects: &Effects<P>) -> String
     lines.extend(effects.handed_over.iter().map(|(tag, to)| format!("has handed over to {to}, as asked by {}", tag.0)));
     let mut shown = String::new();
     for line in lines {
-        writeln!(shown, "    {id} {line}").expect("a string takes everything");
+        writeln!(shown, "    {id} {line}").expect("writing to a string cannot fail");
     }
     shown
 }
 
-/// `n1 leader of term 2, log 0@0 to 5@2, durable 5, committed 5, applied 5`
+/// `n1 leader, term 2 vote n1, under n1; log 0@0 to 5@2, durable 5, …`, and one line for each peer.
 ///
 /// # Panics
-/// Never: a string takes everything.
+/// Never: writing to a string cannot fail.
 #[must_use]
 pub fn status(status: &RaftStatus) -> String {
     let RaftStatus { id, role, ballot, base, last, durable, commit, applied, .. } = status;

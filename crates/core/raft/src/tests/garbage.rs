@@ -1,5 +1,5 @@
-//! Fuzz tests: the core survives any message in any state. What honest peers would then make of it is another matter; here only the
-//! receiver must keep its own invariants and not panic.
+//! Fuzz tests: no message in any state makes the receiver panic or violate its own invariants. The safety of the whole
+//! ensemble is not checked here.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ use crate::types::membership::{Learner, Membership};
 use crate::types::message::{Envelope, Message, VoteRefusal};
 use crate::types::node_id::NodeId;
 
-/// Mostly small numbers, which get far; sometimes those at the end of all numbers.
+/// Mostly small numbers, which pass validation, and sometimes numbers near `u64::MAX`.
 fn numbers() -> impl Strategy<Value = u64> {
     prop_oneof![12 => 0u64..7, 1 => Just(u64::MAX), 1 => Just(u64::MAX - 1)]
 }
@@ -63,7 +63,7 @@ fn inputs() -> impl Strategy<Value = Input<u8>> {
     let received = (0u64..6, 1u64..4, numbers(), messages()).prop_map(|(from, to, term, message)| {
         Input::Received(Envelope { from: NodeId(from), to: NodeId(to), term: Term(term), message })
     });
-    // A driver verifies snapshots, so their numbers are none of those at the end.
+    // A driver verifies snapshots, so their numbers are never near `u64::MAX`.
     let install = (0u64..7, 0u64..7, memberships()).prop_map(|(term, index, membership)| {
         Input::InstallSnapshot(SnapshotMeta { last: LogId::new(Term(term), Index(index)), membership })
     });
@@ -107,10 +107,10 @@ fn some_member(which: u64) -> Raft<u8> {
     cluster.raft(NodeId(which.max(1))).clone()
 }
 
-/// An input, whether effects are drained behind it, and whether what was written until then is reported.
+/// An input, whether a drain follows, and whether the writes so far are then reported as durable.
 type Step = (Input<u8>, bool, bool);
 
-/// Everything that a member relies on holds after every step.
+/// Asserts the member's invariants after every step.
 fn check(which: u64, steps: Vec<Step>) {
     let mut raft = some_member(which);
     let mut written = None;

@@ -52,7 +52,8 @@ fn leads(cluster: &Cluster<u8>, id: u64) -> bool {
     matches!(cluster.raft(NodeId(id)).role_state(), RoleState::Leader(_))
 }
 
-/// The first of `count` voters leads, and leaves only `staying`. The log of `behind` ends in the joint membership. No hand-over arrives.
+/// The first of `count` voters leads, and removes all except `staying`. The log of `behind` ends in the joint
+/// membership. TimeoutNow is lost.
 fn after_removal(count: u64, staying: &[u64], behind: u64) -> Cluster<u8> {
     let mut cluster = Cluster::of_voters(count);
     campaign(&mut cluster, FIRST.0);
@@ -81,7 +82,7 @@ fn removed_members_elect_no_candidate_that_lacks_what_the_new_voters_committed()
     let mut cluster = after_removal(5, &[3, 4, 5], 3);
     assert!(cluster.is_acknowledged(Tag(1)));
     let answers = campaign(&mut cluster, 3);
-    // With its own vote it has a majority of the old voters.
+    // With its own vote, n3 has a majority of the old voters.
     assert_eq!((answers[&1], answers[&2]), (None, None));
     assert!([4, 5].iter().all(|id| matches!(answers[id], Some(VoteRefusal::LogBehind { .. }))), "{answers:?}");
     assert!(!leads(&cluster, 3));

@@ -1,8 +1,7 @@
 //! Golden scripts: every file in `tests/scripts` shows one behaviour and is named after it.
 //!
-//! Commands stand above `---`, what they brought about below. `UPDATE_GOLDENFILES=1 cargo test` rewrites the
-//! lower halves; read the difference and commit only what you can explain. Lines in `(parentheses)` work in
-//! silence.
+//! Commands are above `---`, and their output is below. Commands in `(parentheses)` print nothing.
+//! `UPDATE_GOLDENFILES=1 cargo test` rewrites the output: review each difference before you commit it.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -15,7 +14,7 @@ use crate::types::basic::{Config, Index, Tag};
 use crate::types::membership::{Learner, Membership};
 use crate::types::node_id::NodeId;
 
-/// The verbs, each with an example.
+/// The commands, each with an example.
 #[derive(goldenscript::Command)]
 enum Verb {
     /// A new ensemble of voters 1 to 3. `voters 3 append=40 window=100 rounds=2 reads=1 uncommitted=100`
@@ -34,31 +33,31 @@ enum Verb {
         #[arg(key)]
         prefer: Option<u64>,
     },
-    /// A member that knows of no ensemble yet. `joiner 4`
+    /// Adds a member with an empty membership. `joiner 4`
     Joiner(u64),
-    /// The election timers of these run out. `election_timeout 1`
+    /// Fires the election timers of these members. `election_timeout 1`
     ElectionTimeout(Vec<u64>),
-    /// These have heard nothing for the shortest election timeout. `silent 2 3`
+    /// Ends leader stickiness on these members. `silent 2 3`
     Silent(Vec<u64>),
     /// The heartbeat timer runs out. `heartbeat 1`
     Heartbeat(u64),
-    /// These lose the connection to the first. `lost 1 2 3`
+    /// The other members lose their connections to the first one. `lost 1 2 3`
     Lost { peer: u64, by: Vec<u64> },
-    /// These have a connection to the first again. `connected 1 2`
+    /// The other members reconnect to the first one. `connected 1 2`
     Connected { peer: u64, by: Vec<u64> },
-    /// The drivers of these know why the first had better not lead. `unfit 2 1`
+    /// The other members mark the first one as unfit to lead. `unfit 2 1`
     Unfit { peer: u64, by: Vec<u64> },
-    /// And these that it may again. `fit 2 1`
+    /// The other members mark the first one as fit again. `fit 2 1`
     Fit { peer: u64, by: Vec<u64> },
-    /// The first becomes leader in the ordinary way. `elect 1`
+    /// Runs an election that this member wins. `elect 1`
     Elect(u64),
     /// Payloads are proposed, drained together. `propose 1 x y`
     Propose { at: u64, payloads: Vec<String> },
-    /// So many reads come, drained together. `read 1 2`
+    /// A member gets this number of reads before one drain. `read 1 2`
     Read { at: u64, count: Option<u64> },
-    /// Leadership is to go to another. `transfer 1 2`
+    /// Requests a leadership transfer. `transfer 1 2`
     Transfer { at: u64, to: Option<u64> },
-    /// The membership is to change. `members 1 voters="1,2,3" learners="4!" prefer=2`
+    /// Requests a membership change. `members 1 voters="1,2,3" learners="4!" prefer=2`
     Members {
         at: u64,
         #[arg(key)]
@@ -95,9 +94,9 @@ enum Verb {
         #[arg(key)]
         to: Option<u64>,
     },
-    /// What is on the wire. `wire`
+    /// Prints the messages in flight. `wire`
     Wire,
-    /// The disks of these finish their writes, or so many of them. `write 1 2 count=1`
+    /// These members finish all their writes, or `count` of them. `write 1 2 count=1`
     Write {
         ids: Vec<u64>,
         #[arg(key)]
@@ -105,17 +104,17 @@ enum Verb {
     },
     /// Messages, writes and snapshots go on until there are none. `settle`
     Settle,
-    /// Everything between the first and these is lost from now on. `cut 1 2 3`
+    /// Cuts the links between the first member and the others. `cut 1 2 3`
     Cut { one: u64, others: Vec<u64> },
-    /// Everything from the first to the second is lost, but not the other way. `mute 1 2`
+    /// Cuts the link from the first member to the second, in that direction only. `mute 1 2`
     Mute { from: u64, to: u64 },
     /// All links work again. `heal`
     Heal,
-    /// The disks of these finish nothing from now on. `stall 1`
+    /// The disks of these members stop finishing writes. `stall 1`
     Stall(Vec<u64>),
     /// All disks work again. `unstall`
     Unstall,
-    /// A member dies; of its unfinished writes so many survive. `crash 1 survive=1`
+    /// Crashes a member. `survive` pending writes still reach its disk. `crash 1 survive=1`
     Crash {
         id: u64,
         #[arg(key)]
@@ -123,13 +122,13 @@ enum Verb {
     },
     /// A member starts from its disk. `restart 1`
     Restart(u64),
-    /// A dead member's disk loses entries from here on. `damage 1 3`
+    /// A crashed member's disk loses the entries starting at this index. `damage 1 3`
     Damage { id: u64, from: u64 },
     /// A member makes a snapshot and compacts its log. `compact 1 5`
     Compact { id: u64, upto: u64 },
     /// Snapshots under way are lost. `lose_snapshots`
     LoseSnapshots,
-    /// How members stand. `status` or `status 1`
+    /// Prints the status of members. `status` or `status 1`
     Status(#[arg(optional)] Vec<u64>),
 }
 
@@ -164,14 +163,14 @@ impl Script {
         Tag(self.tags)
     }
 
-    /// Positions on the wire of messages from and to these.
+    /// The positions of the messages in flight with this sender and receiver.
     fn matching(&mut self, from: Option<u64>, to: Option<u64>) -> Vec<usize> {
         let fits = |wanted: Option<u64>, id: NodeId| wanted.is_none_or(|wanted| NodeId(wanted) == id);
         let wire = self.cluster().wire.iter().enumerate();
         wire.filter(|(_, e)| fits(from, e.from) && fits(to, e.to)).map(|(position, _)| position).collect()
     }
 
-    /// Lets messages arrive, or be lost.
+    /// Delivers or drops messages.
     fn pass(&mut self, positions: &[usize], lose: bool) -> String {
         let mut shown = String::new();
         for (gone, position) in positions.iter().enumerate() {
@@ -239,7 +238,7 @@ impl Script {
                 return shown;
             }
         }
-        panic!("it never comes to rest");
+        panic!("the cluster never becomes idle");
     }
 
     fn pass_snapshot(&mut self, arrives: bool) -> String {
@@ -305,7 +304,7 @@ fn parse_membership(voters: &str, learners: Option<&str>, prefer: Option<u64>) -
 }
 
 impl Script {
-    fn found(&mut self, verb: &Verb) {
+    fn create_cluster(&mut self, verb: &Verb) {
         let Verb::Voters { count, append, window, rounds, reads, uncommitted, prefer } = verb else {
             return;
         };
@@ -323,7 +322,7 @@ impl Script {
         *self = Self { cluster: Some(Cluster::new((1..=*count).map(configure))), ..Self::default() };
     }
 
-    /// What people and the network do.
+    /// Runs the commands for faults and administration.
     fn act(&mut self, verb: &Verb) -> Result<String, Box<dyn Error>> {
         Ok(match verb {
             Verb::Cut { one, others } => {
@@ -389,7 +388,7 @@ impl goldenscript::Runner for Script {
     fn run(&mut self, verb: &Verb, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
         let shown = match verb {
             Verb::Voters { .. } => {
-                self.found(verb);
+                self.create_cluster(verb);
                 String::new()
             }
             Verb::ElectionTimeout(ids) => self.each(ids, &Input::ElectionTimeout),
@@ -445,12 +444,12 @@ fn every_script_shows_what_it_is_named_after() {
     assert!(paths.len() > 30, "only {} scripts in {}", paths.len(), folder.display());
     let failure = |path: &std::path::PathBuf| {
         let run = || goldenscript::run(&mut Script::default(), path);
-        let why = match std::panic::catch_unwind(run) {
+        let reason = match std::panic::catch_unwind(run) {
             Ok(Ok(())) => return None,
             Ok(Err(error)) => error.to_string(),
             Err(_) => "it shows something else".into(),
         };
-        Some(format!("{}: {why}", path.file_name().unwrap_or_default().display()))
+        Some(format!("{}: {reason}", path.file_name().unwrap_or_default().display()))
     };
     let failed: Vec<_> = paths.iter().filter_map(failure).collect();
     assert!(failed.is_empty(), "{}", failed.join("\n"));

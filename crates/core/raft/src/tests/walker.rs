@@ -1,8 +1,7 @@
-//! A seeded walker: at each step it picks one of all the things that could happen to an ensemble, most of
-//! them bad, and the ensemble must hold its promises. Then the faults stop, and it must work again.
+//! A seeded random walk. Each step picks an event, often a fault, and checks the safety properties. Then the faults
+//! stop, and the ensemble must recover.
 //!
-//! A failure names its seed; `CONCLAVE_RAFT_SEED=n` walks that one alone, `CONCLAVE_RAFT_SEEDS=n` walks that
-//! many.
+//! A failure prints its seed. `CONCLAVE_RAFT_SEED=n` replays that seed, and `CONCLAVE_RAFT_SEEDS=n` runs `n` seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +15,7 @@ use crate::types::basic::{Config, Index, Tag};
 use crate::types::membership::{Learner, Membership};
 use crate::types::node_id::NodeId;
 
-/// What can happen. How often each does is drawn anew for every walk, and some never do.
+/// The kinds of events. Each walk draws their frequencies anew, and disables some kinds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Kind {
     Deliver,
@@ -84,7 +83,7 @@ struct Walker {
     tags: u64,
     /// Members up to this number exist from the start.
     founders: u64,
-    /// What became of it all, to see that the walks are worth something.
+    /// Counts of outcomes, which show that the walks reach interesting states.
     coverage: BTreeMap<&'static str, usize>,
 }
 
@@ -116,8 +115,8 @@ impl Walker {
         Self { random, cluster, weights, broken: Vec::new(), tags: 0, founders, coverage: BTreeMap::new() }
     }
 
-    fn count(&mut self, what: &'static str) {
-        *self.coverage.entry(what).or_default() += 1;
+    fn count(&mut self, outcome: &'static str) {
+        *self.coverage.entry(outcome).or_default() += 1;
     }
 
     fn any_member(&mut self) -> NodeId {
@@ -189,7 +188,7 @@ impl Walker {
                 self.cluster.input(id, Input::Forget(Index((durable.0 + 2).saturating_sub(self.random.below(5)))));
                 let ahead = |raft: &Raft<String>| raft.held_from() > raft.status().base.index;
                 if self.cluster.is_running(id) && ahead(self.cluster.raft(id)) {
-                    self.count("forgotten in memory alone");
+                    self.count("evicted");
                 }
             }
             Kind::Fetch => self.fetch(id),
@@ -236,11 +235,11 @@ impl Walker {
         }
     }
 
-    /// Asks the leader, mostly; or anybody, to be refused.
+    /// Requests mostly go to the leader, and sometimes to any member, to exercise refusals.
     fn request(&mut self, kind: Kind) {
         let leader = self.leaders().into_iter().next_back();
-        let anybody = self.any_member();
-        let id = if self.random.one_in(10) { anybody } else { leader.unwrap_or(anybody) };
+        let any_member = self.any_member();
+        let id = if self.random.one_in(10) { any_member } else { leader.unwrap_or(any_member) };
         let tag = self.tag();
         match kind {
             Kind::Read => drop(self.cluster.input(id, Input::ReadIndex(tag))),
@@ -307,8 +306,8 @@ impl Walker {
         }
     }
 
-    /// A member dies, and its disk loses a part of the log that it had acknowledged. One at a time, and only where the others
-    /// are a majority without it: nobody may be left who has what was lost.
+    /// Crashes a member, and removes acknowledged entries from its disk. Only one member is damaged at a time, and the
+    /// others must be a majority, because the lost entries may have no other copy.
     fn damage(&mut self, id: NodeId) {
         let disks = self.cluster.members.values().map(|member| member.disk.durable());
         let on_disks = disks.clone().map(|disk| disk.membership().clone());
@@ -338,8 +337,8 @@ impl Walker {
         }
     }
 
-    /// The faults stop. Within a bounded number of election timeouts there must be one leader whom everybody
-    /// follows, a fresh write must be acknowledged, and everybody must have applied the same.
+    /// Stops the faults. Within a bounded number of election timeouts, all members must follow one leader, commit a new
+    /// write, and apply the same entries.
     fn converge(&mut self) {
         self.broken.clear();
         for id in self.cluster.members.keys().copied().collect::<Vec<_>>() {
@@ -358,22 +357,22 @@ impl Walker {
                 self.cluster.input(id, Input::HeartbeatTimeout);
             }
             self.settle();
-            // A silent timeout for those who hear nobody: in turn, as random timers would have it.
+            // Members without a leader time out one after another, as with random timers.
             let followed = self.leaders();
             for &id in &members {
-                let hears = self.cluster.raft(id).status().leader.is_some_and(|leader| followed.contains(&leader));
-                if !hears {
+                let has_leader = self.cluster.raft(id).status().leader.is_some_and(|leader| followed.contains(&leader));
+                if !has_leader {
                     self.cluster.input(id, Input::LeaderSilent);
                 }
             }
             let next = members[round % members.len()];
-            let hears = self.cluster.raft(next).status().leader.is_some_and(|leader| followed.contains(&leader));
-            if !hears || self.cluster.raft(next).role() == Role::Leader {
+            let has_leader = self.cluster.raft(next).status().leader.is_some_and(|leader| followed.contains(&leader));
+            if !has_leader || self.cluster.raft(next).role() == Role::Leader {
                 self.cluster.input(next, Input::ElectionTimeout);
             }
         }
         panic!(
-            "it does not converge: {:#?}",
+            "the cluster does not converge: {:#?}",
             self.cluster.running().map(|(_, raft)| raft.status()).collect::<Vec<_>>()
         );
     }
@@ -399,10 +398,10 @@ impl Walker {
                 }
             }
         }
-        panic!("it never comes to rest");
+        panic!("the cluster never becomes idle");
     }
 
-    /// Whether the leader's ensemble takes a write, answers a read, and is of one mind.
+    /// Whether the ensemble commits a write and serves a read, and all its members agree.
     fn serves(&mut self, leader: NodeId) -> bool {
         let write = self.tag();
         let read = self.tag();
@@ -416,8 +415,8 @@ impl Walker {
         answered |= self.cluster.raft(leader).status().leading.is_some_and(|leading| leading.reads_waiting == 0);
         let committed = self.cluster.ledger.committed();
         let members = self.cluster.raft(leader).status().membership.members();
-        let of_one_mind = members.iter().all(|id| self.cluster.members[id].applied == committed);
-        self.cluster.is_acknowledged(write) && answered && of_one_mind
+        let all_applied = members.iter().all(|id| self.cluster.members[id].applied == committed);
+        self.cluster.is_acknowledged(write) && answered && all_applied
     }
 }
 
@@ -434,8 +433,8 @@ fn walk(seed: u64, steps: usize) -> Walker {
         ("reconfigurations", ledger.reconfigurations()),
         ("walks of five", usize::from(founders == 5)),
     ];
-    for (what, count) in facts {
-        *walker.coverage.entry(what).or_default() += count;
+    for (outcome, count) in facts {
+        *walker.coverage.entry(outcome).or_default() += count;
     }
     walker
 }
@@ -445,7 +444,7 @@ fn number_from_environment(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn whatever_happens_the_promises_hold_and_when_it_stops_the_ensemble_works() {
+fn the_ensemble_is_safe_under_random_faults_and_recovers_afterwards() {
     let steps = 1500;
     if let Some(seed) = number_from_environment("CONCLAVE_RAFT_SEED") {
         walk(seed, steps);
@@ -456,14 +455,14 @@ fn whatever_happens_the_promises_hold_and_when_it_stops_the_ensemble_works() {
     for seed in 0..seeds {
         let walked = std::panic::catch_unwind(|| walk(seed, steps).coverage);
         let found = walked.unwrap_or_else(|panic| {
-            let said = panic.downcast_ref::<String>().cloned().unwrap_or_default();
-            panic!("seed {seed} (again with CONCLAVE_RAFT_SEED={seed}): {said}");
+            let message = panic.downcast_ref::<String>().cloned().unwrap_or_default();
+            panic!("seed {seed} (again with CONCLAVE_RAFT_SEED={seed}): {message}");
         });
-        for (what, count) in found {
-            *coverage.entry(what).or_default() += count;
+        for (outcome, count) in found {
+            *coverage.entry(outcome).or_default() += count;
         }
     }
-    for what in [
+    for outcome in [
         "elections",
         "acknowledged",
         "overwritten",
@@ -472,11 +471,11 @@ fn whatever_happens_the_promises_hold_and_when_it_stops_the_ensemble_works() {
         "crash",
         "damaged disk",
         "snapshot installed",
-        "forgotten in memory alone",
+        "evicted",
         "fetched",
         "fetched too late",
     ] {
-        assert!(coverage.get(what).is_some_and(|&count| count > 0), "no walk ever saw: {what}; {coverage:?}");
+        assert!(coverage.get(outcome).is_some_and(|&count| count > 0), "no walk ever saw: {outcome}; {coverage:?}");
     }
 }
 

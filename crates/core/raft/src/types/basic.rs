@@ -1,6 +1,4 @@
 //! Basic types: terms, indexes, entries, ballots, and the settings of one member.
-//!
-//! Nothing here decides anything. This file may not know roles, messages or time.
 
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;
@@ -8,11 +6,11 @@ use std::hash::Hash;
 use crate::types::membership::Membership;
 use crate::types::node_id::NodeId;
 
-/// A reign. At most one leader is ever elected in a term.
+/// A Raft term. Each term has at most one leader.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Term(pub u64);
 
-/// A place in the log. The first entry stands at 1; 0 is the place before it.
+/// A log index. The first entry has index 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Index(pub u64);
 
@@ -20,7 +18,7 @@ pub struct Index(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Ticket(pub u64);
 
-/// The driver's own mark on a request. The core hands it back and never looks into it.
+/// The driver's ID for a request. The core returns it with the outcome.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Tag(pub u64);
 
@@ -31,7 +29,7 @@ pub struct Tag(pub u64);
 pub struct LogId {
     /// The term in which a leader appended the entry.
     pub term: Term,
-    /// The entry's place.
+    /// The entry's index.
     pub index: Index,
 }
 
@@ -44,36 +42,35 @@ pub struct Ballot {
     pub vote: Option<NodeId>,
 }
 
-/// What a command is to the core: something to copy, compare and weigh.
+/// A command for the state machine, opaque to the core.
 ///
-/// Cloning must be cheap (a counted reference): an entry is lent to the disk, to every peer and to apply.
+/// Cloning must be cheap, as with a reference count: the disk, every peer and the state machine get the entry.
 pub trait Payload: Clone + Eq + Hash + Debug {
-    /// Bytes that sending it costs. Message sizes and windows are counted in it.
+    /// The size in bytes, which counts towards message limits and flow control.
     fn weight(&self) -> usize;
 }
 
-/// What an entry says.
+/// The content of an entry.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Body<P> {
-    /// Nothing. A new leader's first entry, whose commit commits everything before it.
+    /// A new leader's first entry. Its commit also commits all earlier entries.
     Noop,
     /// One proposed payload.
     Command(P),
-    /// The membership from here on; in force as soon as it is appended, committed or not.
-    /// (In a box: memberships are large and rare, and entries are moved around a lot.)
+    /// A new membership, which takes effect when it is appended. It is boxed to keep entries small.
     Membership(Box<Membership>),
 }
 
-/// One entry of the log. Its place is given by where it stands.
+/// A log entry. Its index follows from its position.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Entry<P> {
     /// The term of the leader that appended it.
     pub term: Term,
-    /// What it says.
+    /// The content.
     pub body: Body<P>,
 }
 
-/// Where a snapshot stands: all that consensus must know of the part of the log that it replaces.
+/// The facts that consensus keeps about the entries that a snapshot replaces.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct SnapshotMeta {
     /// The last entry that the snapshot covers.
@@ -82,31 +79,32 @@ pub struct SnapshotMeta {
     pub membership: Membership,
 }
 
-/// The settings of one member. Weights are in bytes as told by [`Payload::weight`].
+/// The settings of one member. Weights are in bytes: see [`Payload::weight`].
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Config {
     /// This member.
     pub id: NodeId,
-    /// The membership at index 0: the same on every founding member. For a member that joins later:
-    /// [`Membership::default`], with nobody in it, so that it stays quiet until a leader tells it more.
+    /// The membership at index 0, equal on all founding members. A member that joins later has the empty
+    /// [`Membership::default`], so it does not campaign.
     pub initial: Membership,
-    /// The most that one append carries. One entry is always sent, however heavy. At least 1.
+    /// The most bytes in one append, at least 1. A larger entry is sent alone.
     pub max_append_weight: usize,
-    /// The most that is under way to one peer without an answer. At least 1.
+    /// The most unacknowledged bytes in flight to one peer, at least 1.
     pub window_weight: usize,
-    /// The most appends that are under way to one peer without an answer. At least 1.
+    /// The most unacknowledged appends in flight to one peer, at least 1.
     pub window_messages: usize,
-    /// Above this weight of uncommitted entries, proposals are refused as [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
+    /// Above this weight of uncommitted entries, proposals are refused as
+    /// [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
     pub max_uncommitted_weight: usize,
     /// Above this number of unanswered reads, reads are refused as [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
     pub max_reads: usize,
-    /// How many rounds (of one election timeout) in a row a member of higher priority must have been
-    /// healthy and caught up before the leader hands over to it. At least 1.
+    /// The number of consecutive election timeouts for which a voter of higher priority must be healthy before it gets
+    /// the leadership. At least 1.
     pub preference_rounds: u32,
 }
 
 impl Config {
-    /// The settings for `id` with defaults for everything that is not identity.
+    /// The settings for `id`, with default limits.
     #[must_use]
     pub fn new(id: NodeId, initial: Membership) -> Self {
         Self {
@@ -123,7 +121,7 @@ impl Config {
 }
 
 impl Term {
-    /// The following term, or `None` at the end of numbers (which only a broken peer can bring about).
+    /// The next term, or `None` on overflow, which only a faulty peer can cause.
     #[must_use]
     pub fn next(self) -> Option<Term> {
         self.0.checked_add(1).map(Term)
@@ -131,22 +129,22 @@ impl Term {
 }
 
 impl Index {
-    /// The place before the first entry.
+    /// The index before the first entry.
     pub const ZERO: Index = Index(0);
 
-    /// The following place; stays at the end of numbers.
+    /// The next index, saturating.
     #[must_use]
     pub fn next(self) -> Index {
         Index(self.0.saturating_add(1))
     }
 
-    /// The preceding place; stays at zero.
+    /// The previous index, saturating at 0.
     #[must_use]
     pub fn previous(self) -> Index {
         Index(self.0.saturating_sub(1))
     }
 
-    /// How many places `self` is ahead of `other`; 0 if it is not.
+    /// `self - other`, saturating at 0.
     #[must_use]
     pub fn ahead_of(self, other: Index) -> u64 {
         self.0.saturating_sub(other.0)
@@ -154,7 +152,7 @@ impl Index {
 }
 
 impl Ballot {
-    /// A ballot that has seen `term` and voted for nobody.
+    /// A ballot of `term` without a vote.
     #[must_use]
     pub fn unvoted(term: Term) -> Self {
         Self { term, vote: None }
@@ -174,13 +172,13 @@ impl LogId {
     }
 }
 
-/// What an entry costs beyond its payload when it is sent: term, kind and length.
+/// The bytes that an entry adds to its payload: term, kind and length.
 const ENTRY_OVERHEAD: usize = 24;
-/// What one member costs in a membership entry.
+/// The bytes for each member in a membership entry.
 const MEMBER_WEIGHT: usize = 24;
 
 impl<P> Body<P> {
-    /// The membership, if it is one.
+    /// The membership, if this is a membership entry.
     #[must_use]
     pub fn membership(&self) -> Option<&Membership> {
         match self {
@@ -191,7 +189,8 @@ impl<P> Body<P> {
 }
 
 impl<P: Payload> Body<P> {
-    /// Bytes that sending an entry with it costs, roughly; never zero, so that windows are bounded in entries too.
+    /// The approximate size of the entry in bytes. It is never 0, so a limit on bytes also limits the number of
+    /// entries.
     #[must_use]
     pub fn weight(&self) -> usize {
         let body = match self {

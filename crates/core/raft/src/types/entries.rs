@@ -1,7 +1,6 @@
-//! A run of entries that many may hold at once: the log, the disk and every peer share one copy of it.
+//! A reference-counted batch of entries. The log, the disk write and the messages to all peers share one copy.
 //!
-//! Compared, hashed and shown by content; who shares what with whom is nobody's business. This file may not know what
-//! stands in an entry.
+//! Equality, hash and debug output depend only on the content.
 
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
@@ -10,15 +9,13 @@ use std::sync::Arc;
 
 use crate::types::basic::{Entry, Payload};
 
-/// Entries in order, without a gap. Never changes; cloning it, or a part of it, copies no entry.
-///
-/// A part keeps the whole alive.
+/// Consecutive, immutable entries. Cloning or slicing copies no entry, and a slice keeps the whole batch alive.
 pub struct Entries<P> {
-    /// `None` for no entries, so that nothing is asked of the allocator for them.
+    /// `None` if there are no entries, which avoids an allocation.
     shared: Option<Arc<[Entry<P>]>>,
-    /// What is meant of `shared` begins here …
+    /// The first position of this slice in `shared`.
     start: u32,
-    /// … and ends before here.
+    /// The position after this slice.
     end: u32,
 }
 
@@ -29,10 +26,10 @@ impl<P> Entries<P> {
         Self { shared: None, start: 0, end: 0 }
     }
 
-    /// A part, by positions from 0 on.
+    /// A slice, by positions from 0.
     ///
     /// # Panics
-    /// The range does not lie within.
+    /// The range is out of bounds.
     #[must_use]
     pub fn part(&self, range: impl RangeBounds<usize>) -> Self {
         let start = match range.start_bound() {
@@ -49,7 +46,7 @@ impl<P> Entries<P> {
         if start == end {
             return Self::none();
         }
-        let position = |within: usize| self.start + u32::try_from(within).expect("positions fit, as they all do");
+        let position = |within: usize| self.start + u32::try_from(within).expect("the length fits into a u32");
         Self { shared: self.shared.clone(), start: position(start), end: position(end) }
     }
 }

@@ -1,8 +1,7 @@
 //! Cluster membership: voters, learners and the two steps of joint consensus (thesis §4.3).
 //!
-//! A change of voters goes through a *joint* membership, in which every decision needs a majority of the
-//! old voters and a majority of the new ones. So no two disjoint majorities exist at any moment, whatever
-//! part of the change each member has seen. This file is pure: it may not know logs, roles or messages.
+//! A change of voters passes through a *joint* membership, which needs majorities of both the old and the new voters.
+//! So no two disjoint majorities exist at any stage of the change. A membership that is not joint is *settled*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
@@ -10,48 +9,47 @@ use std::sync::Arc;
 
 use crate::types::node_id::NodeId;
 
-/// The members of an ensemble at one place of the log.
+/// The members of an ensemble at one index of the log.
 ///
-/// Holds, once [`validate`](Membership::validate) has passed:
+/// [`validate`](Membership::validate) checks that:
 /// - there is at least one voter;
-/// - no voter is a learner (but a voter on its way out may be one on its way to becoming a learner);
-/// - priorities are given to members only, and none of them is 0 (0 is what everybody has without).
+/// - no voter is also a learner, although an outgoing voter may be;
+/// - only members have priorities, and the default of 0 is not stored.
 ///
-/// The default has nobody in it: what a member believes that was told of no ensemble yet.
+/// The default is empty. A joining member has it until it receives a membership from the leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Membership {
-    /// Those whose majority decides.
+    /// The voters. In a joint membership, these are the new voters.
     pub voters: BTreeSet<NodeId>,
-    /// In a joint membership the voters of before, whose majority is needed as well; otherwise empty.
+    /// The old voters of a joint membership. Empty in a settled one.
     pub outgoing: BTreeSet<NodeId>,
-    /// Those who receive everything and decide nothing.
+    /// Members that receive the log, but have no vote.
     pub learners: BTreeMap<NodeId, Learner>,
-    /// Who should lead, given the choice: higher is better, 0 for those not named.
+    /// Leader preference; higher wins. The default is 0.
     pub priorities: BTreeMap<NodeId, u8>,
-    /// What the driver keeps with the membership (names, addresses): it changes together with the rest, in one entry.
-    /// The core carries it along and never looks into it.
+    /// Opaque data of the driver, such as names and addresses. They change atomically with the membership.
     pub notes: Arc<[u8]>,
 }
 
-/// What is planned for a learner.
+/// The settings of a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Learner {
-    /// The leader makes it a voter by itself as soon as it is caught up.
+    /// Whether the leader promotes the learner automatically once it has caught up.
     pub promote: bool,
 }
 
-/// Why a membership cannot be one.
+/// The reason why a membership is invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum InvalidMembership {
-    /// Nobody could decide anything.
+    /// The set of voters is empty.
     NoVoters,
     /// This member is both a voter and a learner.
     VoterAndLearner(NodeId),
-    /// A priority for somebody who is no member.
+    /// This ID has a priority, but is not a member.
     PriorityOfStranger(NodeId),
-    /// A priority of zero is what everybody has; it is not written down.
+    /// This member has an explicit priority of 0. The default must be omitted.
     ZeroPriority(NodeId),
-    /// A joint membership is made by the leader, never asked for.
+    /// The requested membership is joint. Only the leader creates those.
     Joint,
 }
 
@@ -62,7 +60,7 @@ impl Membership {
         Self { voters: voters.into_iter().collect(), ..Self::default() }
     }
 
-    /// Whether a change of voters is half way.
+    /// Whether decisions need majorities of both the old and the new voters.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
@@ -74,13 +72,13 @@ impl Membership {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Whether `id` takes part in any way.
+    /// Whether `id` is an old voter, a new voter or a learner.
     #[must_use]
     pub fn contains(&self, id: NodeId) -> bool {
         self.is_voter(id) || self.learners.contains_key(&id)
     }
 
-    /// Everybody who takes part, in order.
+    /// All voters and learners.
     #[must_use]
     pub fn members(&self) -> BTreeSet<NodeId> {
         let mut members: BTreeSet<NodeId> = self.voters.union(&self.outgoing).copied().collect();
@@ -88,22 +86,22 @@ impl Membership {
         members
     }
 
-    /// Everybody with a vote in either half, in order.
+    /// The old and the new voters.
     #[must_use]
     pub fn all_voters(&self) -> BTreeSet<NodeId> {
         self.voters.union(&self.outgoing).copied().collect()
     }
 
-    /// How much `id` is wished for as leader.
+    /// The leader preference of `id`; higher wins.
     #[must_use]
     pub fn priority(&self, id: NodeId) -> u8 {
         self.priorities.get(&id).copied().unwrap_or(0)
     }
 
-    /// Checks what every membership in a log or message must hold.
+    /// Checks the rules for every membership in a log or a message.
     ///
     /// # Errors
-    /// The first rule that does not hold.
+    /// The first violated rule.
     pub fn validate(&self) -> Result<(), InvalidMembership> {
         if self.voters.is_empty() {
             return Err(InvalidMembership::NoVoters);
@@ -120,10 +118,10 @@ impl Membership {
         }
     }
 
-    /// Checks what a membership that somebody asks for must hold: valid, and not joint.
+    /// Checks that a requested membership is valid and settled.
     ///
     /// # Errors
-    /// The first rule that does not hold.
+    /// The first violated rule.
     pub fn validate_target(&self) -> Result<(), InvalidMembership> {
         if self.is_joint() { Err(InvalidMembership::Joint) } else { self.validate() }
     }

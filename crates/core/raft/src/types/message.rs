@@ -1,8 +1,6 @@
 //! Raft messages: PreVote, RequestVote, AppendEntries, Heartbeat, TimeoutNow and their responses.
 //!
-//! A message is meaning, its [`Envelope`] is routing. Nothing here may know roles or storage; whatever
-//! stands in a message came from outside and is checked once, by [`Envelope::is_valid`], before anybody
-//! relies on it.
+//! Messages are external input. [`Envelope::is_valid`] checks each one before a handler sees it.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -13,121 +11,121 @@ use crate::types::node_id::NodeId;
 /// A message with its sender, its receiver, and the sender's term when it was made.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Envelope<P> {
-    /// Who says it.
+    /// The sender.
     pub from: NodeId,
-    /// To whom.
+    /// The receiver.
     pub to: NodeId,
     /// The sender's term.
     pub term: Term,
-    /// What is said.
+    /// The Raft message.
     pub message: Message<P>,
 }
 
-/// Everything one member can say to another.
+/// A message between two members.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Message<P> {
-    /// "Would you vote for me in the term after this one?" Changes nothing at either end.
+    /// Asks whether the receiver would vote for the sender in the next term. It changes no ballot.
     PreVote {
-        /// The end of the asker's log.
+        /// The candidate's last entry.
         last: LogId,
     },
-    /// The answer: `None` is yes.
+    /// The response to `PreVote`.
     PreVoteResponse {
-        /// The term asked about was the one after this (the asker's own when it asked).
+        /// The term of the request's envelope. The candidate wants to lead the term after it.
         asked: Term,
-        /// Why not.
+        /// The reason for a refusal. `None` grants the pre-vote.
         refusal: Option<VoteRefusal>,
     },
-    /// "Vote for me in this term."
+    /// Requests a vote in the envelope's term.
     RequestVote {
-        /// The end of the asker's log.
+        /// The candidate's last entry.
         last: LogId,
-        /// The old leader asked for this election, so its being alive is no reason to refuse.
+        /// Whether the old leader requested this election, which overrides leader stickiness.
         transfer: bool,
     },
-    /// The answer: `None` is yes. A yes waits for the ballot to be durable.
+    /// The response to `RequestVote`. A granted vote is sent only when it is durable.
     RequestVoteResponse {
-        /// The term voted about.
+        /// The term of the request.
         asked: Term,
-        /// Why not.
+        /// The reason for a refusal. `None` grants the vote.
         refusal: Option<VoteRefusal>,
     },
-    /// Entries that follow `previous`. Without entries it asks whether `previous` is there.
+    /// Replicates the entries after `previous`. An empty append tests whether the follower has `previous`.
     AppendEntries {
         /// The entry before the first one sent.
         previous: LogId,
         /// The entries, in order, without a gap.
         entries: Entries<P>,
-        /// How far the leader has committed.
+        /// The leader's commit index.
         commit: Index,
     },
-    /// "My log equals yours up to here, durably."
+    /// Acknowledges appends, after they are durable.
     AppendAccepted {
-        /// The last place that is equal.
+        /// The index up to which the follower's log equals the leader's.
         matched: Index,
     },
-    /// "I do not have `previous`."
+    /// Rejects an append, because the follower lacks its previous entry.
     AppendRejected {
-        /// The place that was asked about.
+        /// The index of that previous entry.
         previous: Index,
-        /// The last entry of mine, at or before that place, that could be in your log as well.
+        /// The follower's last entry at or before `previous` that the leader could have too.
         hint: LogId,
     },
-    /// "I lead." Sent at every heartbeat and for reads; never waits behind entries.
+    /// Asserts leadership, periodically and for reads. It never queues behind entries.
     Heartbeat {
-        /// How far the leader has committed; whoever holds this very entry may commit up to it.
+        /// The leader's last committed entry. A follower that has this entry may commit up to it.
         commit: LogId,
         /// The newest round of reads; see [`HeartbeatResponse`](Message::HeartbeatResponse).
         round: u64,
     },
-    /// "I follow you, and did so when this round reached me."
+    /// Confirms that the sender still followed the leader when the heartbeat arrived.
     HeartbeatResponse {
         /// The round of the heartbeat that this answers. Unique within a term.
         round: u64,
     },
-    /// "This much is committed." A heartbeat's news without the wish for an answer.
+    /// Announces a new commit index. Unlike a heartbeat, it gets no response.
     Commit {
-        /// As in a heartbeat.
+        /// The leader's last committed entry.
         commit: LogId,
     },
-    /// "Your term is over", to a leader of the past. The newer term stands in the envelope.
+    /// Makes the leader of an earlier term step down. The envelope carries the later term.
     StaleTerm,
-    /// "I step aside for you: campaign at once."
+    /// Makes the successor in a leadership transfer campaign at once.
     TimeoutNow,
 }
 
 /// Why a vote or a pre-vote was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum VoteRefusal {
-    /// The refuser is in a later term.
+    /// The voter is in this later term.
     TermPassed(Term),
-    /// The refuser heard from a leader within an election timeout, and has not lost the connection to it.
-    /// (`None`: it has no leader but started, voted or stepped down so recently that one may well exist.)
+    /// The voter had contact with this leader within an election timeout, and is still connected. With `None`, the
+    /// voter started, voted or stepped down so recently that an unknown leader may exist.
     LeaderAlive(Option<NodeId>),
-    /// The refuser's log has more than the asker's.
+    /// The voter's log is more up to date than the candidate's.
     LogBehind {
-        /// The end of the asker's log.
+        /// The candidate's last entry.
         asker: LogId,
-        /// The end of the refuser's log.
+        /// The voter's last entry.
         own: LogId,
     },
-    /// The refuser gave its vote of this term to another.
+    /// The voter has voted for this other candidate in the same term.
     VotedFor(NodeId),
-    /// The refuser's disk lost entries that it had acknowledged up to here, and the asker's log does not reach as far.
+    /// The voter's disk lost acknowledged entries up to this one, and the candidate's log does not reach it.
     Repairing(LogId),
 }
 
-/// Which kind of message it is, for lanes, counters and outputs.
+/// The traffic class of a message. Each lane has its own connection.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Lane {
-    /// Small and urgent: votes, heartbeats, answers.
+    /// Small and urgent messages: votes, heartbeats and responses.
     Control,
-    /// Entries. Never lets the other lane wait.
+    /// AppendEntries, which may be large.
     Bulk,
 }
 
 impl<P: Payload> Message<P> {
-    /// The lane it travels in. Within a lane messages should stay in order; the core survives if not.
+    /// The lane of this message. Reordering within a lane is safe, but slows replication.
     #[must_use]
     pub fn lane(&self) -> Lane {
         match self {
@@ -136,18 +134,18 @@ impl<P: Payload> Message<P> {
         }
     }
 
-    /// Whether only a leader of the envelope's term says this.
+    /// Whether only a leader sends this kind of message.
     pub(crate) fn is_from_leader(&self) -> bool {
         matches!(self, Self::AppendEntries { .. } | Self::Heartbeat { .. } | Self::Commit { .. } | Self::TimeoutNow)
     }
 }
 
 impl<P: Payload> Envelope<P> {
-    /// Whether the content can come from a correct peer, so that handlers may rely on it:
-    /// - terms of entries never fall, start at or after `previous` and end at or before the sender's term;
-    /// - places stay within numbers;
-    /// - memberships are valid;
-    /// - nothing claims an entry of a term later than the sender's.
+    /// Whether a correct peer could have sent this message. Handlers rely on these checks:
+    /// - The terms of entries never decrease, starting from that of `previous`.
+    /// - No entry has a later term than the sender.
+    /// - Indexes do not overflow.
+    /// - Memberships are valid.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         if self.from == self.to || self.term == Term(u64::MAX) {
@@ -178,7 +176,7 @@ impl<P: Payload> Envelope<P> {
     }
 }
 
-/// The place before the first entry has term 0, and nothing else has.
+/// Whether `id` can exist: exactly index 0 has term 0, and the next index does not overflow.
 pub(crate) fn is_valid_id(id: LogId) -> bool {
     (id.index == Index::ZERO) == (id.term == Term(0)) && id.index.0 < u64::MAX
 }

@@ -1,30 +1,29 @@
-//! Majorities, of one set of voters or of both halves of a joint membership. Pure arithmetic.
+//! Majorities of one set of voters, or of both sets of a joint membership.
 //!
-//! Nothing is sorted: a value is agreed if a majority has at least it, and that is what is counted. With at
-//! most a handful of voters the square of their number is nothing.
+//! A value is *agreed* if a majority has reached it. Voters are few, so quadratic counting replaces sorting.
 
 use std::collections::BTreeSet;
 
 use crate::types::membership::Membership;
 use crate::types::node_id::NodeId;
 
-/// How a vote stands.
+/// The result of a vote so far.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Outcome {
     /// A majority said yes.
     Won,
     /// A majority can no longer say yes.
     Lost,
-    /// It depends on those who have not answered.
+    /// The result depends on the voters that have not responded.
     Open,
 }
 
-/// How many of `count` voters are a majority. Of nobody, nobody is: such a set decides nothing.
+/// The size of a majority of `count` voters. An empty set never reaches it.
 pub(crate) fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// Voters whose values are looked at without asking for memory.
+/// The largest number of voters that needs no heap allocation.
 const FEW: usize = 16;
 
 /// The highest value that a majority has reached, in both halves if joint; the default if none.
@@ -36,7 +35,7 @@ pub(crate) fn agreed<V: Ord + Copy + Default>(membership: &Membership, value: im
             return reached_by_majority(&values.collect::<Vec<V>>());
         }
         let mut few = [V::default(); FEW];
-        few.iter_mut().zip(values).for_each(|(place, value)| *place = value);
+        few.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
         reached_by_majority(&few[..count])
     };
     let incoming = of(&membership.voters);
@@ -50,7 +49,7 @@ fn reached_by_majority<V: Ord + Copy + Default>(values: &[V]) -> V {
     values.iter().copied().filter(|&candidate| reached(candidate)).max().unwrap_or_default()
 }
 
-/// How a vote stands, by who answered yes or no; in both halves if joint.
+/// Tallies a vote. `answer` is `None` for a voter that has not responded. A joint membership needs both majorities.
 pub(crate) fn outcome(membership: &Membership, answer: impl Fn(NodeId) -> Option<bool>) -> Outcome {
     let of = |voters: &BTreeSet<NodeId>| {
         let needed = majority(voters.len());
@@ -72,7 +71,7 @@ pub(crate) fn outcome(membership: &Membership, answer: impl Fn(NodeId) -> Option
     }
 }
 
-/// Whether those for whom `holds` are a majority, in both halves if joint.
+/// Whether a majority of the voters satisfies `holds`. A joint membership needs both majorities.
 pub(crate) fn is_majority(membership: &Membership, holds: impl Fn(NodeId) -> bool) -> bool {
     outcome(membership, |id| Some(holds(id))) == Outcome::Won
 }

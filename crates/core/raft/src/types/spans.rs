@@ -1,8 +1,8 @@
-//! Sets of entries by their ids, without their content. It may not know who holds them.
+//! Sets of entry IDs, with which a log repair finds lost entries on other disks.
 //!
-//! An id `index@term` names one entry and all entries before it (Log Matching, thesis §3.5). So the entries of one term form one
-//! chain, and each term begins behind one entry of an earlier term. Whoever knows these beginnings knows the id of every entry
-//! before a given one, whichever disks they come from.
+//! An ID determines its entry and all earlier ones (Log Matching, thesis §3.5). The entries of one term form one chain,
+//! which starts after one entry of an earlier term. These starting points, collected from any disks, give the ID of
+//! every entry before a given one. For example, if term 3 starts after 4@1, a log with 7@3 contains 4@1 but not 5@1.
 
 use crate::types::basic::{Index, LogId, Term};
 use crate::types::message::is_valid_id;
@@ -12,7 +12,7 @@ use crate::types::message::is_valid_id;
 pub struct Span {
     /// The entry before the first one. Its term is lower if the span begins its term.
     pub previous: LogId,
-    /// The last one.
+    /// The last entry.
     pub last: LogId,
 }
 
@@ -23,7 +23,7 @@ impl Span {
         LogId::new(self.last.term, self.previous.index.next())
     }
 
-    /// Whether this very entry is in it.
+    /// Whether the span contains the entry `id`.
     #[must_use]
     pub fn holds(&self, id: LogId) -> bool {
         (self.first()..=self.last).contains(&id)
@@ -57,7 +57,7 @@ impl Spans {
         self.0.insert(from, span);
     }
 
-    /// Leaves out the span with this entry.
+    /// Removes the whole span that contains `id`.
     pub fn remove(&mut self, id: LogId) {
         self.0.retain(|span| !span.holds(id));
     }
@@ -80,13 +80,13 @@ impl Spans {
         self.0.get(self.0.partition_point(|span| span.last < id)).copied()
     }
 
-    /// The span with this very entry.
+    /// The span that contains `id`.
     #[must_use]
     pub fn holding(&self, id: LogId) -> Option<Span> {
         self.at_or_after(id).filter(|span| span.holds(id))
     }
 
-    /// The entry behind which a term begins.
+    /// The entry before the first one of `term`, if known.
     fn before_term(&self, term: Term) -> Option<LogId> {
         let first = self.at_or_after(LogId::new(term, Index::ZERO))?;
         (first.last.term == term && first.previous.term < term).then_some(first.previous)
@@ -107,14 +107,14 @@ impl Spans {
         None
     }
 
-    /// The same, but only the first entries of those, as far as they are in this set.
+    /// The prefix of [`next_toward`](Spans::next_toward) that this set contains.
     #[must_use]
     pub fn next_held(&self, end: LogId, target: LogId) -> Option<Span> {
         let next = self.next_toward(end, target)?;
         Some(Span { last: next.last.min(self.holding(next.first())?.last), ..next })
     }
 
-    /// How far this set continues a log that ends at `end`, on the way to `target`.
+    /// The last entry up to which this set can extend a log from `end` towards `target`.
     #[must_use]
     pub fn reach(&self, mut end: LogId, target: LogId) -> LogId {
         while let Some(next) = self.next_held(end, target) {
@@ -123,12 +123,12 @@ impl Spans {
         end
     }
 
-    /// The first places from `first` to `last` at which this set has no entry of any term.
+    /// The first inclusive range of indexes within `first..=last` for which this set has no entry of any term.
     #[must_use]
     pub fn first_gap(&self, mut first: Index, last: Index) -> Option<(Index, Index)> {
-        let mut places: Vec<_> = self.0.iter().map(|span| (span.previous.index, span.last.index)).collect();
-        places.sort_unstable();
-        for (before, end) in places {
+        let mut indexes: Vec<_> = self.0.iter().map(|span| (span.previous.index, span.last.index)).collect();
+        indexes.sort_unstable();
+        for (before, end) in indexes {
             if before >= first {
                 return (first <= last).then_some((first, before.min(last)));
             }
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_an_entry_leaves_out_what_a_later_leader_has_cut() {
+    fn the_path_to_an_entry_skips_truncated_entries() {
         let known = spans(&[(id(0, 0), id(1, 8)), (id(1, 6), id(2, 9)), (id(1, 4), id(3, 7))]);
         assert_eq!(known.next_held(id(0, 0), id(3, 7)), Some(Span { previous: id(0, 0), last: id(1, 4) }));
         assert_eq!(known.reach(id(0, 0), id(3, 7)), id(3, 7));
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_ends_the_way_and_a_lost_beginning_of_a_term_hides_it() {
+    fn a_gap_or_an_unknown_term_start_blocks_the_path() {
         let holed = spans(&[(id(0, 0), id(1, 2)), (id(1, 4), id(1, 6))]);
         assert_eq!(holed.reach(id(0, 0), id(1, 6)), id(1, 2));
         assert_eq!(holed.first_gap(Index(1), Index(6)), Some((Index(3), Index(4))));

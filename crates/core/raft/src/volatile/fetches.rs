@@ -6,16 +6,16 @@ use crate::interface::effects::Reader;
 use crate::types::basic::{Entry, Index, Payload};
 use crate::types::entries::Entries;
 
-/// Results that may wait to be applied. With two, the disk reads while the state applies.
+/// The number of read results that may wait to be applied. With two, reading and applying overlap.
 const READ_AHEAD: usize = 2;
 
-/// The reads of a member.
+/// A member's reads of its own log on the disk.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Fetches<P> {
     under_way: BTreeSet<Reader>,
-    /// Committed entries that follow the applied ones without a gap, each run with the place before it.
+    /// Consecutive batches of committed entries, each with the index before its first entry.
     to_apply: VecDeque<(Index, Entries<P>)>,
-    /// A read failed while this member led: a peer that lacks entries up to here gets a snapshot.
+    /// After a failed read on the leader, a peer that lacks entries up to this index gets a snapshot.
     unreadable: Index,
 }
 

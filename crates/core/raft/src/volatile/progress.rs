@@ -1,78 +1,77 @@
-//! Progress of one follower, as the leader tracks it: match index, probing, pipelining (thesis §10.2.2) and flow control.
+//! The progress of one peer, as the leader tracks it: match index, pipelining (thesis §10.2.2) and flow control.
 //!
 //! ```text
-//!            match found                    answers
-//!   Probe ───────────────────▶ Stream ─────────────────▶ Stream
+//!            match found
+//!   Probe ───────────────────▶ Stream
 //!     ▲  ◀───────────────────    │
-//!     │   refusal, lost contact  │ what it needs is compacted
+//!     │  rejection, disconnect   │ the next entry is compacted
 //!     │                          ▼
 //!     └───────────────────── Snapshot
-//!        delivered, or not
+//!        delivered or failed
 //! ```
 //!
-//! - *Probe* compares logs, one append at a time, waiting for each answer.
-//! - *Stream* sends ahead of the answers, within a window of bytes and messages.
+//! - *Probe* searches for the last shared entry, with one append at a time.
+//! - *Stream* sends without waiting for responses, within a window of bytes and messages.
 //! - *Snapshot* waits for the driver to deliver a snapshot.
 //!
-//! `matched` is what the peer's disk is known to share with the leader's log in this term. Nothing that is tried or
-//! guessed ever raises it: only `next` is a guess. It goes back in one case only: the peer says that it does not hold
-//! that very place any more, which is what a member says whose disk was damaged.
+//! `next` is a guess, but only an acknowledgement raises `matched`. `matched` decreases only when the peer rejects an
+//! index that it had acknowledged, which happens after disk damage.
+//!
+//! Health is measured in CheckQuorum *rounds* of one election timeout each.
 
 use std::collections::VecDeque;
 
 use crate::interface::status::{FlowStatus, PeerStatus};
 use crate::types::basic::Index;
 
-/// See the file's head.
+/// The leader's knowledge of one peer in the current term.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Progress {
-    /// Its log equals the leader's up to here, durably. Goes back only when the peer itself says so.
+    /// The index up to which the peer's durable log equals the leader's.
     matched: Index,
-    /// How entries flow to it.
     pub(crate) flow: ProgressState,
-    /// The newest round of reads that it confirmed.
+    /// The newest ReadIndex round that the peer confirmed.
     pub(crate) round: u64,
-    /// How far it was told to commit.
-    pub(crate) commit_told: Index,
-    /// For how many majority checks it was not heard: 0 since the last one, 1 in the round before, 2 longer.
+    /// The commit index that was last sent to the peer.
+    pub(crate) commit_sent: Index,
+    /// The number of quorum checks since the peer's last response, at most 2.
     silent_rounds: u8,
-    /// The end of the log when this round began; reaching it within the round is keeping up.
+    /// The leader's last index when this round began. A healthy peer reaches it within the round.
     goal: Index,
-    /// The end of the log when the round before began; being behind that is not being caught up.
+    /// The `goal` of the previous round. A peer below it is not caught up.
     goal_before: Index,
-    /// For how many rounds in a row it was heard and reached the goal.
+    /// The number of consecutive rounds in which the peer responded and reached `goal`.
     healthy_rounds: u32,
-    /// The driver has said that it had better not lead at present.
+    /// Whether the driver considers the peer unfit to lead.
     pub(crate) unfit: bool,
 }
 
-/// See the file's head.
+/// The state of replication to a peer.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum ProgressState {
-    /// Logs are compared.
+    /// The leader searches for the last entry that both logs share.
     Probe {
         /// The entry to be sent next: a guess.
         next: Index,
-        /// An answer is awaited; nothing more is sent before it or a sign of life.
+        /// Whether probing is paused until the peer responds or reconnects.
         waiting: bool,
-        /// Something sent to it was lost, or may have been: try without entries, in case they were too much,
-        /// and do not conclude that it lacks what it may only have failed to acknowledge.
+        /// Whether this is a retry after a possible message loss. A retry carries no entries, in case their size was
+        /// the problem. It also comes before any snapshot, because only an acknowledgement may have been lost.
         again: bool,
     },
-    /// Entries stream.
+    /// The leader pipelines entries.
     Stream {
         /// The entry to be sent next.
         next: Index,
-        /// What was sent and not answered.
         inflight: Inflight,
-        /// Nothing was answered since the last heartbeat.
+        /// Whether appends were in flight at the last heartbeat, and none was acknowledged since.
         stuck: bool,
     },
     /// The driver delivers a snapshot.
     Snapshot,
 }
 
-/// Appends sent and not answered: the last place of each, and its weight.
+/// Unacknowledged appends, each with its last index and its bytes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Inflight {
     sent: VecDeque<(Index, usize)>,
@@ -80,13 +79,13 @@ pub(crate) struct Inflight {
 }
 
 impl Progress {
-    /// A peer of which nothing is known but that its log may equal one that ends at `last`.
+    /// Starts probing at the end of the leader's log, whose last index is `last`.
     pub(crate) fn new(last: Index) -> Self {
         Self {
             matched: Index::ZERO,
             flow: ProgressState::Probe { next: last.next(), waiting: false, again: false },
             round: 0,
-            commit_told: Index::ZERO,
+            commit_sent: Index::ZERO,
             silent_rounds: 1,
             goal: last,
             goal_before: last,
@@ -95,32 +94,32 @@ impl Progress {
         }
     }
 
-    /// Its log equals the leader's up to here, durably.
+    /// The index up to which the peer's durable log equals the leader's.
     pub(crate) fn matched(&self) -> Index {
         self.matched
     }
 
-    /// It said something in this term.
+    /// Records a response from the peer.
     pub(crate) fn heard(&mut self) {
         self.silent_rounds = 0;
     }
 
-    /// Whether it said anything since the last majority check.
+    /// Whether the peer responded in this round.
     pub(crate) fn is_heard(&self) -> bool {
         self.silent_rounds == 0
     }
 
-    /// Whether it said anything since the majority check before the last one.
+    /// Whether the peer responded in this round or the previous one.
     pub(crate) fn is_in_contact(&self) -> bool {
         self.silent_rounds <= 1
     }
 
-    /// Whether it is in contact and holds what the log held when the round before this one began.
+    /// Whether the peer is in contact, and has all entries from before the previous round.
     pub(crate) fn is_caught_up(&self) -> bool {
         self.is_in_contact() && self.matched >= self.goal_before && self.matched > Index::ZERO
     }
 
-    /// For how many rounds in a row it was healthy.
+    /// The number of consecutive rounds in which the peer responded and kept up.
     pub(crate) fn healthy_rounds(&self) -> u32 {
         self.healthy_rounds
     }
@@ -130,7 +129,7 @@ impl Progress {
         self.healthy_rounds = 0;
     }
 
-    /// A round between two majority checks ends; the log ends at `last` now.
+    /// Ends a round. The leader's last index, `last`, becomes the next goal.
     pub(crate) fn end_round(&mut self, last: Index) {
         let healthy = self.is_heard() && self.matched >= self.goal;
         self.healthy_rounds = if healthy { self.healthy_rounds.saturating_add(1) } else { 0 };
@@ -139,7 +138,7 @@ impl Progress {
         self.goal = last;
     }
 
-    /// It holds the log up to `matched`; the leader's log starts behind `base`.
+    /// Records an acknowledgement up to `matched`. The leader can send only entries after `base`.
     pub(crate) fn appended(&mut self, matched: Index, base: Index) {
         self.matched = self.matched.max(matched);
         match &mut self.flow {
@@ -148,22 +147,22 @@ impl Progress {
                 *next = (*next).max(self.matched.next());
                 *stuck = false;
             }
-            // It came by what it needs in some other way, or the news of the delivery was slower than this.
+            // The peer still needs the snapshot. Once it reaches the base, streaming need not wait for the driver.
             ProgressState::Snapshot if self.matched < base => {}
             ProgressState::Probe { .. } | ProgressState::Snapshot => self.stream(),
         }
     }
 
-    /// It does not hold the entry at `previous`; the two logs may agree up to `agree`.
+    /// Records a rejection of the entry at `previous`, unless it is stale. The logs can match at most up to `agree`.
     pub(crate) fn rejected(&mut self, previous: Index, agree: Index) {
-        let concerns_now = match &self.flow {
+        let is_current = match &self.flow {
             ProgressState::Probe { next, .. } => previous == next.previous(),
             ProgressState::Stream { next, .. } => previous > self.matched && previous < *next,
             ProgressState::Snapshot => false,
         };
-        if concerns_now {
-            // What it acknowledged is gone from its disk. It says so honestly, and to count on less is always safe.
-            // Where the leader's log begins is as far back as it can look, and may be the very place that is denied.
+        if is_current {
+            // A peer that rejects an acknowledged index has lost entries, and lowering `matched` is always safe.
+            // `agree` is never below the leader's base, so it may equal the rejected index.
             let held = agree.min(previous.previous());
             self.matched = if previous <= self.matched { self.matched.min(held) } else { self.matched };
             let next = agree.next().min(previous).max(self.matched.next());
@@ -171,7 +170,7 @@ impl Progress {
         }
     }
 
-    /// It lives: a probe that waits for an answer may be repeated.
+    /// Allows a paused probe to be repeated, because the peer is reachable.
     pub(crate) fn resume(&mut self) {
         if let ProgressState::Probe { waiting, again, .. } = &mut self.flow
             && *waiting
@@ -181,14 +180,15 @@ impl Progress {
         }
     }
 
-    /// Whatever was under way to it is lost, and nothing should be sent before a sign of life.
+    /// Treats all appends in flight as lost, and pauses until the peer responds or reconnects.
     pub(crate) fn interrupt(&mut self) {
         // A probe keeps its guess. `matched` may still be zero, and the whole log would be sent again from there.
         let next = if let ProgressState::Probe { next, .. } = self.flow { next } else { self.matched.next() };
         self.flow = ProgressState::Probe { next, waiting: true, again: true };
     }
 
-    /// A snapshot up to `at` was delivered to it, or none was.
+    /// Returns to probing after a snapshot transfer. `at` is the snapshot's last index, or `None` if the transfer
+    /// failed.
     pub(crate) fn snapshot_sent(&mut self, at: Option<Index>) {
         if matches!(self.flow, ProgressState::Snapshot) {
             let next = at.unwrap_or(self.matched).max(self.matched).next();
@@ -196,8 +196,8 @@ impl Progress {
         }
     }
 
-    /// At a heartbeat: whether the stream has not moved since the last one although answers are due.
-    /// Then the peer is asked for the place before `next`: if something was lost, it will say so.
+    /// Returns whether the stream has stalled since the previous heartbeat. Call it once per heartbeat. The leader then
+    /// sends an empty append, which the peer rejects if an earlier one was lost.
     pub(crate) fn needs_empty_append(&mut self) -> bool {
         match &mut self.flow {
             ProgressState::Stream { inflight, stuck, .. } => {
@@ -209,7 +209,7 @@ impl Progress {
         }
     }
 
-    /// The place behind which nothing was sent, if its log is being filled at all.
+    /// The last index sent, while streaming.
     pub(crate) fn sent_to(&self) -> Option<Index> {
         match &self.flow {
             ProgressState::Probe { .. } | ProgressState::Snapshot => None,
@@ -217,7 +217,6 @@ impl Progress {
         }
     }
 
-    /// What is shown of it.
     pub(crate) fn status(&self) -> PeerStatus {
         let flow = match &self.flow {
             ProgressState::Probe { next, waiting, .. } => FlowStatus::Probe { next: *next, waiting: *waiting },
@@ -230,7 +229,7 @@ impl Progress {
         PeerStatus { matched: self.matched, flow, heard, healthy_rounds: self.healthy_rounds }
     }
 
-    /// Asserts what must hold, given where the leader's log ends.
+    /// Asserts the invariants, given the leader's last index.
     pub(crate) fn check(&self, last: Index) {
         assert!(self.matched <= last, "a peer matches {} of a log that ends at {last}", self.matched);
         if let ProgressState::Probe { next, .. } | ProgressState::Stream { next, .. } = &self.flow {
@@ -253,18 +252,18 @@ impl Inflight {
         self.weight < weight && self.sent.len() < messages
     }
 
-    /// The weight of all of them.
+    /// The bytes in flight.
     pub(crate) fn weight(&self) -> usize {
         self.weight
     }
 
-    /// An append through `last` was sent.
+    /// Records an append that ends at `last`.
     pub(crate) fn sent(&mut self, last: Index, weight: usize) {
         self.sent.push_back((last, weight));
         self.weight += weight;
     }
 
-    /// Everything up to `matched` was answered.
+    /// Releases the appends that end at or before `matched`.
     fn answered(&mut self, matched: Index) {
         while let Some(&(last, weight)) = self.sent.front()
             && last <= matched

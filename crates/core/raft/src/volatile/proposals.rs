@@ -1,9 +1,8 @@
-//! Pending proposals: the tags of entries that are in the log and not yet committed.
+//! Pending proposals: the tags of entries that this member appended as the leader, until their index is committed.
 //!
-//! Kept in the order of their places, and of terms at one place: a member that led twice can have proposed
-//! twice for the same place. Nearly always a new one goes to the end and a decided one leaves from the front.
+//! They are sorted by index and then by term, because a member that led twice may have used an index twice.
 //!
-//! A change of voters is two entries, and is through with the second: its tag waits for that one, whoever appends it.
+//! A change of voters takes two entries. Its tag is returned with the second one, even if another leader appends that.
 
 use std::collections::VecDeque;
 
@@ -12,13 +11,12 @@ use crate::types::basic::{Index, LogId, Tag, Term};
 use crate::types::membership::Membership;
 use crate::volatile::outbox::Outbox;
 
-/// See the file's head.
+/// The proposals that have no outcome yet.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Proposals {
     waiting: VecDeque<Proposal>,
-    /// Whose change of voters is half way: its joint membership is committed, the settled one is not. Boxed, for there
-    /// hardly ever is one, and groups are many.
-    half_way: Option<Box<Tag>>,
+    /// The tag of a change whose joint membership is committed, but whose settled one is not. It is rare, and so boxed.
+    joint_change: Option<Box<Tag>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -29,48 +27,48 @@ struct Proposal {
 }
 
 impl Proposals {
-    /// Remembers whose entry this is.
+    /// Records the tag of a new entry.
     pub(crate) fn note(&mut self, id: LogId, tag: Tag) {
-        let place = (id.index, id.term);
-        let behind = |other: &Proposal| (other.index, other.term) > place;
+        let key = (id.index, id.term);
+        let is_later = |other: &Proposal| (other.index, other.term) > key;
         let proposal = Proposal { index: id.index, term: id.term, tag };
-        if self.waiting.back().is_some_and(behind) {
-            let position = self.waiting.partition_point(|other| !behind(other));
+        if self.waiting.back().is_some_and(is_later) {
+            let position = self.waiting.partition_point(|other| !is_later(other));
             self.waiting.insert(position, proposal);
         } else {
             self.waiting.push_back(proposal);
         }
     }
 
-    /// Takes the first one whose place is at most `index`, if there is one: the entry's id and the tag.
+    /// Removes the first proposal if its index is at most `index`.
     pub(crate) fn take_upto(&mut self, index: Index) -> Option<(LogId, Tag)> {
         let Proposal { index, term, tag } = self.waiting.pop_front_if(|first| first.index <= index)?;
         Some((LogId::new(term, index), tag))
     }
 
-    /// A membership is committed that was appended under this tag, if it was appended here: the tag of the change that
-    /// is through with it. No other change begins while one is half way, so the next settled membership completes it.
+    /// Returns the tag of the change that this committed membership completes. `tag` belongs to the entry itself.
+    /// Changes never overlap, so the next settled membership completes a joint one.
     pub(crate) fn membership_decided(&mut self, membership: &Membership, tag: Option<Tag>) -> Option<Tag> {
         if membership.is_joint() {
-            self.half_way = tag.map(Box::new).or_else(|| self.half_way.take());
+            self.joint_change = tag.map(Box::new).or_else(|| self.joint_change.take());
             None
         } else {
             tag.or_else(|| self.take_joint_change())
         }
     }
 
-    /// Takes the tag of the change that is half way: nobody here will see it completed.
+    /// Takes the tag of the change that waits for its settled membership.
     pub(crate) fn take_joint_change(&mut self) -> Option<Tag> {
-        self.half_way.take().map(|tag| *tag)
+        self.joint_change.take().map(|tag| *tag)
     }
 
-    /// The place of the first one.
+    /// The lowest index of a pending proposal.
     pub(crate) fn first(&self) -> Option<Index> {
         self.waiting.front().map(|first| first.index)
     }
 
-    /// This entry stands there for ever: the tag of whoever proposed it here. Whoever proposed another for this place is
-    /// told that.
+    /// Returns the tag of the committed entry `id`, if this member proposed it. Refuses other proposals for the same
+    /// index.
     pub(crate) fn resolve<P>(&mut self, id: LogId, outbox: &mut Outbox<P>) -> Option<Tag> {
         let mut tag = None;
         while let Some((proposal, proposed)) = self.take_upto(id.index) {

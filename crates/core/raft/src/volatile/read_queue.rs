@@ -9,11 +9,11 @@ use crate::types::basic::{Index, Tag};
 pub(crate) struct ReadIndexQueue {
     /// The newest round begun. Rounds count from 1.
     issued: u64,
-    /// Reads that no round was begun for.
+    /// Reads that wait for the next round.
     waiting: Vec<Tag>,
     /// Rounds begun and not confirmed, in order.
     rounds: VecDeque<ReadIndexRound>,
-    /// How many reads are in `waiting` and `check_quorum`.
+    /// The number of reads in `waiting` and `rounds`.
     count: usize,
 }
 
@@ -30,7 +30,7 @@ impl ReadIndexQueue {
         self.issued
     }
 
-    /// How many reads are unanswered.
+    /// The number of unanswered reads.
     pub(crate) fn count(&self) -> usize {
         self.count
     }

@@ -1,7 +1,6 @@
-//! Roles (thesis §3.3): follower, pre-candidate, candidate and leader, with the state of each and the legal transitions.
+//! The state of each role (thesis §3.3): follower, pre-candidate, candidate and leader.
 //!
-//! All changes of role, term and leader go through [`Raft::set_role`], which holds them against
-//! [`TRANSITIONS`] and tells the world. This file may not know how elections are won or entries replicated.
+//! `raft::transitions` has the changes between the roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +11,7 @@ use crate::types::node_id::NodeId;
 use crate::volatile::progress::Progress;
 use crate::volatile::read_queue::ReadIndexQueue;
 
-/// The post that a member holds, with what belongs to it. Leaving the post forgets it.
+/// The current role with its state. A change of role discards that state.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum RoleState {
     Follower(Follower),
@@ -21,71 +20,71 @@ pub(crate) enum RoleState {
     Leader(Leader),
 }
 
-/// A member that follows, or waits for somebody to follow.
+/// The state of a follower or a learner.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Follower {
     /// The leader of this term.
     pub(crate) leader: Option<NodeId>,
-    /// No leader was heard for the shortest election timeout.
+    /// Whether no leader's message arrived for the minimum election timeout.
     pub(crate) silent: bool,
-    /// The leader to which the connection broke, if none was heard since. Evidence against the leader of this term; if that is
-    /// not known, only the reason why there is none.
+    /// The leader whose connection broke, until any leader's message arrives. It allows a fast failover only while
+    /// `leader` is set. Otherwise it only explains the next election in the diary.
     pub(crate) lost: Option<NodeId>,
-    /// It gave this one its vote, and nobody was heard to lead since.
-    pub(crate) elects: Option<NodeId>,
-    /// It led until just now.
+    /// The candidate that got this member's vote, until a leader is known.
+    pub(crate) voted_for: Option<NodeId>,
+    /// Whether this member lost its leadership to a later term that has no known leader.
     pub(crate) deposed: bool,
-    /// The answer owed for appends: the log equals the leader's up to here.
+    /// The match index that the next drain acknowledges.
     pub(crate) appended: Option<Index>,
-    /// The answer owed for heartbeats: the newest round.
-    pub(crate) alive: Option<u64>,
-    /// It led and told this one to take over; who leads now is not known here yet. Boxed, for hardly anybody ever has one.
+    /// The ReadIndex round that the next drain confirms.
+    pub(crate) round_to_confirm: Option<u64>,
+    /// A transfer that this member began as the leader, and whose outcome is unknown. It is rare, and so boxed.
     pub(crate) offered: Option<Box<Transfer>>,
 }
 
-/// A member that asks for votes, as a trial or for real.
+/// The state of a pre-candidate or a candidate.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Candidate {
-    /// Why it asks.
+    /// The reason for the campaign.
     pub(crate) trigger: Trigger,
-    /// Who said yes. Itself too, for real votes as soon as its own ballot is durable.
+    /// The voters that granted their vote. A candidate includes itself only once its ballot is durable.
     pub(crate) granted: BTreeSet<NodeId>,
-    /// Who said no.
+    /// The voters that refused, with their reasons.
     pub(crate) refused: BTreeMap<NodeId, VoteRefusal>,
-    /// What it was before, and is again if it gives up within the term.
+    /// The follower state to return to if the campaign is lost.
     pub(crate) former: Follower,
 }
 
-/// A member that leads.
+/// The state of a leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Leader {
-    /// Every other member, and those that leave with a change that is not committed yet.
+    /// The progress of all other members, including those whose removal is not committed yet.
     pub(crate) peers: BTreeMap<NodeId, Progress>,
     /// Reads not yet answered.
     pub(crate) reads: ReadIndexQueue,
-    /// Leadership is being handed over.
+    /// The leadership transfer in progress.
     pub(crate) transfer: Option<Transfer>,
-    /// The weight of all entries behind the commit index.
+    /// The bytes of all entries in memory after the commit index.
     pub(crate) uncommitted_weight: usize,
 }
 
-/// A transfer under way.
+/// A leadership transfer in progress.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Transfer {
     /// The successor.
     pub(crate) to: NodeId,
-    /// Why.
+    /// The reason for the transfer.
     pub(crate) why: TransferCause,
-    /// Who asked for it here.
+    /// The driver's request. `None` if the leader started the transfer itself.
     pub(crate) tag: Option<Tag>,
-    /// The successor was told to campaign.
-    pub(crate) told: bool,
-    /// A majority check went by since it began.
+    /// Whether TimeoutNow was sent since the last heartbeat.
+    pub(crate) timeout_now_sent: bool,
+    /// Whether the election timer has fired once. The second time aborts the transfer.
     pub(crate) late: bool,
 }
 
 impl RoleState {
-    /// The leader's data, while leading.
+    /// The leader's state, or `None` in any other role.
     pub(crate) fn leading(&mut self) -> Option<&mut Leader> {
         match self {
             Self::Leader(leader) => Some(leader),
@@ -93,12 +92,12 @@ impl RoleState {
         }
     }
 
-    /// Whether a leader may well live, and the one who asks is another.
-    pub(crate) fn protects_leader_from(&self, asker: NodeId) -> bool {
+    /// Whether leader stickiness makes this member refuse `candidate`.
+    pub(crate) fn protects_leader_from(&self, candidate: NodeId) -> bool {
         match self {
             Self::Follower(follower) => {
-                // Who asks again for what it was given has not won by it.
-                follower.protects_leader() && follower.leader.or(follower.elects) != Some(asker)
+                // If the presumed leader itself campaigns, it evidently does not lead.
+                follower.protects_leader() && follower.leader.or(follower.voted_for) != Some(candidate)
             }
             Self::PreCandidate(_) | Self::Candidate(_) => false,
             Self::Leader(_) => true,
@@ -111,7 +110,7 @@ impl RoleState {
         peers.into_iter().flatten()
     }
 
-    /// The cause to give if `from`, who leads or speaks of a later term, was asked to take over.
+    /// The cause for the diary, if `from` is the successor in this member's pending transfer.
     pub(crate) fn handed_over_to(&self, from: NodeId) -> Option<Cause> {
         let transfer = match self {
             Self::Leader(leader) => leader.transfer.as_ref(),
@@ -123,7 +122,7 @@ impl RoleState {
             .map(|transfer| Cause::HandedOver { to: from, why: transfer.why })
     }
 
-    /// A transfer of which the next leader will tell.
+    /// The slot for a former leader's transfer whose outcome is unknown. `None` on a leader.
     pub(crate) fn offered(&mut self) -> Option<&mut Option<Box<Transfer>>> {
         match self {
             Self::Follower(follower) => Some(&mut follower.offered),
@@ -132,7 +131,7 @@ impl RoleState {
         }
     }
 
-    /// The post without its data.
+    /// The role without its state.
     pub(crate) fn role(&self) -> Role {
         match self {
             Self::Follower(_) => Role::Follower,
@@ -144,19 +143,19 @@ impl RoleState {
 }
 
 impl Follower {
-    /// Whether this member will help nobody against a leader that may well live.
+    /// Whether a leader may be alive, so that this member refuses candidates (leader stickiness).
     pub(crate) fn protects_leader(&self) -> bool {
         !self.silent && (self.lost.is_none() || self.leader.is_none())
     }
 }
 
 impl Candidate {
-    /// Nobody has answered yet.
+    /// Starts a campaign without any votes.
     pub(crate) fn new(trigger: Trigger, former: Follower) -> Self {
         Self { trigger, granted: BTreeSet::new(), refused: BTreeMap::new(), former }
     }
 
-    /// What `id` answered so far.
+    /// Whether `id` granted its vote. `None` if it has not responded.
     pub(crate) fn answer(&self, id: NodeId) -> Option<bool> {
         if self.granted.contains(&id) { Some(true) } else { self.refused.contains_key(&id).then_some(false) }
     }
@@ -168,7 +167,7 @@ impl Candidate {
                 self.refused.remove(&from);
                 self.granted.insert(from);
             }
-            // A yes is a promise; a late no does not take it back.
+            // A delayed refusal does not revoke a granted vote.
             Some(_) if self.granted.contains(&from) => {}
             Some(why) => {
                 self.refused.insert(from, why);

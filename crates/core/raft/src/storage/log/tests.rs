@@ -8,20 +8,20 @@ use crate::types::basic::{Body, Entry, Index, LogId, SnapshotMeta, Term, Ticket}
 use crate::types::membership::Membership;
 use crate::types::node_id::NodeId;
 
-/// One thing that can happen to a log.
+/// An operation on the log.
 #[derive(Clone, Debug)]
 enum Change {
     /// Add an entry of the newest term, or of one above it.
     Append { newer: bool, membership: bool },
-    /// Replace everything from this far before the end by one entry of a newer term.
+    /// Replace the end of the log, starting at this distance from it, with one entry of a newer term.
     Conflict { back: u64 },
-    /// Forget this share (of 8) of the log.
+    /// Compact this many eighths of the log.
     Compact { eighths: u64 },
-    /// Forget this share (of 8) of the log in memory, as far as the disk has it.
+    /// Evict this many eighths of the log, as far as they are written.
     Forget { eighths: u64 },
-    /// The disk forgets what memory forgot.
+    /// Compact the evicted entries.
     Cover,
-    /// Continue behind a snapshot in the middle of this log, or so far behind its base in another history.
+    /// Install a snapshot from within this log, or from another history at this distance after the base.
     Rebase { ahead: u64, known: bool },
     /// Hand out a write.
     Drain,
@@ -104,7 +104,8 @@ proptest! {
                 again.forget(log.held_from().index);
                 prop_assert_eq!(&again, &log);
                 prop_assert_eq!(lean.membership(), disk.membership());
-                let (mut whole, lean) = (Log::restore(disk.clone()), Log::restore(lean.clone()));
+                let mut whole = Log::restore(disk.clone());
+                let lean = Log::restore(lean.clone());
                 whole.forget(lean.held_from().index);
                 prop_assert_eq!(whole, lean);
             }
@@ -123,7 +124,7 @@ fn a_slice_is_never_empty_if_there_is_something_to_send() {
 }
 
 #[test]
-fn the_place_where_logs_may_agree_is_found_by_term() {
+fn the_last_possible_match_is_found_by_term() {
     let mut log: Log<u8> = Log::restore(Recovered::default());
     for term in [1, 1, 2, 2, 5, 5] {
         log.append(Entry { term: Term(term), body: Body::Noop });

@@ -1,4 +1,4 @@
-//! Runs against the plain list that they stand for.
+//! Tests that compare `Runs` with a plain list of entries.
 
 use proptest::prelude::*;
 
@@ -10,9 +10,9 @@ enum Change {
     Push,
     PushRun(usize),
     Seal,
-    /// Cut this share (of 8).
+    /// Truncate, at a position given in eighths.
     Cut(u64),
-    /// Forget this share (of 8).
+    /// Drop a prefix, given in eighths.
     Forget(u64),
 }
 
@@ -34,7 +34,7 @@ proptest! {
     #[test]
     fn runs_answer_as_one_list_does(steps in prop::collection::vec(changes(), 1..80)) {
         let mut base = 7;
-        let mut runs: Runs<u8> = Runs::behind_base(Index(base));
+        let mut runs: Runs<u8> = Runs::after_base(Index(base));
         let mut list: Vec<Entry<u8>> = Vec::new();
         let mut number = 0;
         for step in steps {
@@ -73,7 +73,7 @@ proptest! {
                 let lent = runs.lend(Index(first), (list.len() - skipped) / 2);
                 prop_assert_eq!(&lent[..], &list[skipped..][..(list.len() - skipped) / 2]);
             }
-            let mut again = Runs::behind_base(Index(base));
+            let mut again = Runs::after_base(Index(base));
             list.iter().cloned().for_each(|entry| again.push(entry));
             prop_assert!(runs == again, "how entries are divided into runs must not matter");
         }
@@ -82,7 +82,7 @@ proptest! {
 
 #[test]
 fn a_closed_run_is_lent_and_not_copied() {
-    let mut runs: Runs<u8> = Runs::behind_base(Index(0));
+    let mut runs: Runs<u8> = Runs::after_base(Index(0));
     (0..5).for_each(|number| runs.push(entry(number)));
     runs.seal();
     let one = runs.lend(Index(1), 5);

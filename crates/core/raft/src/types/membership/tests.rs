@@ -47,7 +47,7 @@ fn promoted_learners_are_voters_and_learners_no_more() {
 }
 
 #[test]
-fn what_cannot_be_a_membership_is_named() {
+fn validation_names_the_violated_membership_rule() {
     assert_eq!(Membership::default().validate(), Err(InvalidMembership::NoVoters));
     let mut both = voters(&[1, 2]);
     both.learners.insert(NodeId(2), Learner::default());

@@ -51,27 +51,27 @@ fn memberships() -> impl Strategy<Value = Membership> {
     (voters(), voters()).prop_map(|(voters, outgoing)| Membership { voters, outgoing, ..Membership::default() })
 }
 
-fn for_everybody<V: std::fmt::Debug>(value: impl Strategy<Value = V>) -> impl Strategy<Value = BTreeMap<NodeId, V>> {
+fn per_member<V: std::fmt::Debug>(value: impl Strategy<Value = V>) -> impl Strategy<Value = BTreeMap<NodeId, V>> {
     proptest::collection::vec(value, 7).prop_map(|values| (1..).map(NodeId).zip(values).collect())
 }
 
 proptest! {
     #[test]
-    fn agreed_is_the_best_that_some_quorum_has(membership in memberships(), values in for_everybody(0u64..6)) {
+    fn agreed_is_the_best_that_some_quorum_has(membership in memberships(), values in per_member(0u64..6)) {
         prop_assert_eq!(agreed(&membership, |id| values[&id]), naive_agreed(&membership, &values));
     }
 
     #[test]
-    fn outcome_is_what_some_quorum_says_or_could_say(
+    fn the_outcome_matches_a_search_of_all_quorums(
         membership in memberships(),
-        answers in for_everybody(proptest::option::of(any::<bool>())),
+        answers in per_member(proptest::option::of(any::<bool>())),
     ) {
         prop_assert_eq!(outcome(&membership, |id| answers[&id]), naive_outcome(&membership, &answers));
     }
 
     #[test]
     fn two_majorities_of_one_step_of_a_change_always_meet(
-        before in voters(), after in voters(), one in for_everybody(any::<bool>()), other in for_everybody(any::<bool>()),
+        before in voters(), after in voters(), one in per_member(any::<bool>()), other in per_member(any::<bool>()),
     ) {
         prop_assume!(!before.is_empty() && !after.is_empty());
         let old = Membership { voters: before.clone(), ..Membership::default() };
@@ -86,9 +86,9 @@ proptest! {
 }
 
 #[test]
-fn nobody_is_no_majority_of_nobody() {
-    let nobody = Membership::default();
+fn an_empty_membership_has_no_majority() {
+    let empty = Membership::default();
     assert_eq!(majority(0), 1);
-    assert_eq!(outcome(&nobody, |_| Some(true)), Outcome::Lost);
-    assert_eq!(agreed(&nobody, |_| 7u64), 0);
+    assert_eq!(outcome(&empty, |_| Some(true)), Outcome::Lost);
+    assert_eq!(agreed(&empty, |_| 7u64), 0);
 }

@@ -1,15 +1,15 @@
-//! Tests of a follower's progress under responses in any order: it never exceeds the acknowledged index, falls only when the
-//! follower reports a loss, and its window counts the appends in flight.
+//! Tests of a follower's progress under responses in any order: it never exceeds the acknowledged index, falls only
+//! when the follower reports a loss, and its window counts the appends in flight.
 
 use proptest::prelude::*;
 
 use super::{Progress, ProgressState};
 use crate::types::basic::Index;
 
-/// Where the leader's log ends.
+/// The leader's last index.
 const LAST: u64 = 20;
 
-/// Something that can happen to a peer, with places that may be stale or make no sense.
+/// An event for a peer's progress. Its indexes may be stale or invalid.
 #[derive(Clone, Debug)]
 enum Step {
     Send(u64),
@@ -27,7 +27,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         (1..6u64).prop_map(Step::Send),
         (0..=LAST).prop_map(Step::Appended),
-        // Places at which a leader's log begins are as far back as it can look: they may be no earlier than what is denied.
+        // The possible match is never below the leader's base, so it need not be below the rejected index.
         (1..=LAST, 0..=LAST).prop_map(|(previous, agree)| Step::Rejected { previous, agree: agree.min(previous) }),
         Just(Step::Resume),
         Just(Step::Interrupt),
@@ -62,7 +62,7 @@ fn perform(peer: &mut Progress, step: &Step) {
 
 proptest! {
     #[test]
-    fn what_is_known_is_never_guessed_and_goes_back_only_by_the_peers_own_word(steps in steps()) {
+    fn only_the_peers_responses_change_its_match_index(steps in steps()) {
         let mut peer = Progress::new(Index(LAST));
         let mut acknowledged = Index::ZERO;
         for step in &steps {
@@ -79,7 +79,7 @@ proptest! {
     }
 
     #[test]
-    fn who_acknowledges_everything_has_everything(steps in steps()) {
+    fn a_peer_that_acknowledges_the_last_index_matches_the_whole_log(steps in steps()) {
         let mut peer = Progress::new(Index(LAST));
         steps.iter().for_each(|step| perform(&mut peer, step));
         peer.heard();
@@ -90,8 +90,8 @@ proptest! {
 }
 
 #[test]
-fn who_denies_what_it_acknowledged_is_not_asked_for_it_again() {
-    // The leader's log begins behind the very place, so that it knows none before it where the two may agree.
+fn a_rejected_match_index_is_not_probed_again() {
+    // The rejected index is the leader's base, so the leader cannot name an earlier match.
     let acknowledged = Index(15);
     let agree = Index(15);
     let mut peer = Progress::new(Index(LAST));
