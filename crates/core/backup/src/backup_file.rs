@@ -14,11 +14,10 @@ use bytes::Bytes;
 use log::Folder;
 use raft::{Index, LogId, Membership, SnapshotMeta, Term};
 use state::snapshot::TableSize;
-use state::{State, TableSpec};
+use state::State;
 
-use crate::beginning::{Beginning, FIRST};
-use crate::survivor::{History, folder_swap, read_survivor};
-use node::{NodeId, Options, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
+use crate::beginning::{FIRST, specs};
+use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
 /// How far the revision of a restored ensemble is at least ahead of the backup, by default. It passes 99 loads without
 /// the help of [the clock](member::restored).
@@ -108,63 +107,6 @@ fn taken_at(meta: &SnapshotMeta) -> io::Result<(u64, u64)> {
         ));
     }
     Ok((meta.last.index.0, meta.last.term.0))
-}
-
-/// Makes the empty data folder of one member of a new ensemble that begins with this state. To be done for every member
-/// with the same state, `revisions_ahead` and list of members: all of them are its voters, also those that joined the old ensemble
-/// ([`Options::join`]).
-///
-/// # Errors
-/// [`check_target`] refuses the folder, or it cannot be written.
-pub fn bootstrap_from(
-    options: &Options,
-    protocols: &[Arc<dyn Protocol>],
-    state: State,
-    revisions_ahead: u64,
-) -> io::Result<()> {
-    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let beginning = Beginning::restored(options, state, revisions_ahead, now.as_secs().saturating_mul(1000));
-    if !has_only_waited(options, protocols) {
-        return beginning.create(options, protocols);
-    }
-    beginning.create(&folder_swap::prepare(options)?, protocols)?;
-    folder_swap::exchange(&options.data, now.as_secs()).map(drop)
-}
-
-/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for a cluster.
-///
-/// # Errors
-/// It holds something else.
-pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
-    if has_only_waited(options, protocols) { Ok(()) } else { check_empty(&options.data) }
-}
-
-fn has_only_waited(options: &Options, protocols: &[Arc<dyn Protocol>]) -> bool {
-    let Ok(held) = read_survivor(&options.data, protocols) else { return false };
-    let is_new = held.problems.is_empty() && held.ensemble_id == 0 && held.last.1 <= FIRST.index.0;
-    let is_blank = |history: History| history.lost.is_none() && history.state.bytes() == 0;
-    is_new && History::of(&mut [held], options, protocols).is_ok_and(is_blank)
-}
-
-pub(crate) fn check_empty(folder: &Path) -> io::Result<()> {
-    let entries = match std::fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries?,
-    };
-    for entry in entries {
-        let found = entry?.file_name();
-        // The root of a file system has a folder of its own.
-        if found != "lost+found" {
-            let folder = folder.display();
-            let found = found.display();
-            return Err(io::Error::other(format!("the data folder {folder} is not empty: found {found}")));
-        }
-    }
-    Ok(())
-}
-
-pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
-    protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use log::identity::Identity;
@@ -13,9 +14,8 @@ use member::wire::GROUP;
 use member::{DurableMark, SnapshotRequest, encode_records, restored};
 use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, random};
 use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket, Write};
-use state::{State, TableId};
+use state::{State, TableId, TableSpec};
 
-use crate::backup_file::{check_empty, specs};
 
 /// The entry that such an ensemble's log begins behind.
 pub(crate) const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
@@ -113,6 +113,27 @@ fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: M
     let level = FeatureLevel { version: NEWEST_VERSION, tables };
     let roster = Roster { level, ..Roster::of(&membership) };
     Membership { notes: roster.encode(), ..membership }
+}
+
+pub(crate) fn check_empty(folder: &Path) -> io::Result<()> {
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries?,
+    };
+    for entry in entries {
+        let found = entry?.file_name();
+        // The root of a file system has a folder of its own.
+        if found != "lost+found" {
+            let folder = folder.display();
+            let found = found.display();
+            return Err(io::Error::other(format!("the data folder {folder} is not empty: found {found}")));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
+    protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect()
 }
 
 #[cfg(test)]

@@ -10,8 +10,7 @@ use member::roster::Roster;
 use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER};
 use state::State;
 
-use crate::backup_file::specs;
-use crate::beginning::{Beginning, FIRST, marked};
+use crate::beginning::{Beginning, FIRST, marked, specs};
 
 /// The folder in which the beginning is made.
 const UNFINISHED: &str = "founding.unfinished";

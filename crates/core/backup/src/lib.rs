@@ -3,7 +3,8 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`backup_file`] | a backup as a file, and its restore |
+//! | [`backup_file`] | a backup as a file |
+//! | [`bootstrap`] | a member's data folder from the state of a backup |
 //! | [`archive`] | the continuous backup: kept by a running member, and restored to any moment |
 //! | [`beginning`] | the first snapshot and the first record of a new ensemble |
 //! | [`initial_revision`] | a new ensemble that begins at a chosen revision |
@@ -14,6 +15,7 @@
 mod archive;
 mod backup_file;
 mod beginning;
+mod bootstrap;
 mod initial_revision;
 mod options;
 mod survivor;
@@ -27,10 +29,11 @@ pub use archive::{
     RestorePoint, Restored, Until, restore as restore_archive, spans as archive_spans, states as archive_states,
 };
 pub use backup_file::{
-    Backup, REVISIONS_AHEAD, backup_head, backup_pieces, bootstrap_from, check_backup, check_backup_from, check_target,
+    Backup, REVISIONS_AHEAD, backup_head, backup_pieces,  check_backup, check_backup_from, 
     read_backup, read_backup_from,
 };
 pub use beginning::Beginning;
+pub use bootstrap::{bootstrap_from, check_target};
 pub use initial_revision::begin_at;
 pub use options::BackupOptions;
 pub use survivor::{

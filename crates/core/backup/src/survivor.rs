@@ -23,7 +23,7 @@ use raft::{LogId, SnapshotMeta};
 
 pub use self::folder_swap::check_former_folders;
 pub use self::history::{History, LostEntries};
-use crate::backup_file::specs;
+use crate::beginning::specs;
 
 /// The data folder of a stopped member. Its entries and its state stay on the disk.
 pub struct Survivor<S: Storage = Folder> {

@@ -12,7 +12,7 @@ use crate::format::{
     FileKind, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordKind, SegmentHeader, aside_name, segment_name,
 };
 use crate::load::{load_header_if_there, salt_of_first_record};
-use crate::log::Record;
+use crate::record::Record;
 use crate::options::LogOptions;
 use crate::reading::{Place, record_of};
 use crate::sites::crash_site;

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::format::Fault;
-use crate::log::Sequence;
+use crate::record::Sequence;
 
 /// What was asked of the storage when it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

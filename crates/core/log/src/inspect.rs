@@ -9,7 +9,7 @@ use crate::disk::Disk;
 use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, FileKind, RecordHeader, RecordKind, SegmentHeader, VERSION, generation_of, segment_name};
 use crate::load::{Unreadable, load_head};
-use crate::log::Sequence;
+use crate::record::Sequence;
 use crate::storage::Storage;
 use crate::tail::{Outline, SegmentScan, verdict};
 use crate::walk::{Cursor, Evidence, Stop, purged_before};

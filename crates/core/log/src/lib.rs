@@ -69,6 +69,7 @@ mod log;
 pub mod memory;
 mod options;
 mod reading;
+mod record;
 mod recovery;
 pub mod replace;
 pub mod salvage;
@@ -90,7 +91,8 @@ pub use error::{AppendError, OpenError, Operation, Shortage, StorageError, is_fu
 pub use folder::{Folder, FolderError};
 pub use format::{Fault, NOTE_MAX, RecordHeader, RecordKind, SegmentHeader, generation_of};
 pub use identity::open_identity;
-pub use log::{Log, LogStatus, Record, Sequence};
+pub use log::{Log, LogStatus};
+pub use record::{Record, Sequence};
 pub use options::LogOptions;
 pub use reading::{Place, read_records};
 pub use recovery::{Cut, NotOpened, Opened, RecoveryReport, verify};

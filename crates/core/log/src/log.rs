@@ -3,11 +3,8 @@
 //! Order of steps is all that protects it; each sequence below is safe to interrupt between any two steps.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::io::{ErrorKind, IoSlice};
 use std::mem;
-
-use bytes::Bytes;
 
 use crate::batch::{Append, BatchPosition, Encoded};
 use crate::disk::Disk;
@@ -17,6 +14,7 @@ use crate::format::{
     body_checksum, padding, record_size, reserve_generation, segment_name, spare_name,
 };
 use crate::options::LogOptions;
+use crate::record::Sequence;
 use crate::segment::{Active, Sealed, make_segment, make_spare, unmade_for_space};
 use crate::sites::crash_site;
 use crate::storage::Storage;
@@ -27,29 +25,6 @@ const WRITE_AHEAD: u64 = 1 << 20;
 /// What a system keeps of a file, it keeps in pages of this many bytes.
 const PAGE: usize = 4 << 10;
 static ZEROS: [u8; 2 * PAGE] = [0; 2 * PAGE];
-
-/// Number of a record: from 1, strictly increasing in the order of the log. The log uses some numbers for records of
-/// its own (seals, purges), so the numbers of a user's records may have gaps; those of one batch have none unless it
-/// is longer than a segment. The number of an acknowledged record is never used again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Sequence(pub u64);
-
-impl fmt::Display for Sequence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// A record that was found when the log was opened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// Whose record it is.
-    pub group: u32,
-    /// Its number.
-    pub sequence: Sequence,
-    /// Its content.
-    pub bytes: Bytes,
-}
 
 /// What the log holds, for people and metrics.
 #[derive(Clone, Debug)]

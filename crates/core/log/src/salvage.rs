@@ -18,7 +18,7 @@ use crate::format::{
     generation_of, record_size, segment_name, unfinished_name,
 };
 use crate::load::{load_header_if_there, salt_of_first_record};
-use crate::log::Record;
+use crate::record::Record;
 use crate::options::LogOptions;
 use crate::reading::record_of;
 use crate::sites::crash_site;

@@ -11,7 +11,7 @@ use crate::format::{
     segment_name,
 };
 use crate::load::{Unreadable, load_header};
-use crate::log::Sequence;
+use crate::record::Sequence;
 use crate::storage::Storage;
 use crate::walk::{Stop, Walk};
 

@@ -3,7 +3,7 @@
 
 use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, SegmentHeader, segment_name};
-use crate::log::Sequence;
+use crate::record::Sequence;
 use crate::walk::{Cursor, Evidence, Link, Stop, purged_before};
 use crate::window::Content;
 

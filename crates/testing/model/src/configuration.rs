@@ -2,12 +2,10 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use raft::testing::{Cluster, SafetyProperty};
+use raft::testing::Cluster;
 use raft::{Config, Learner, Membership};
-use stateright::{Model, Property};
 
 use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, led, outlived};
-use super::transitions::{Action, Budget, ModelState};
 
 /// A small world.
 #[derive(Clone, Debug)]
@@ -32,6 +30,32 @@ pub struct Configuration {
     pub target: Membership,
     /// What must happen somewhere.
     pub wanted: &'static [Wanted],
+}
+
+/// How often what may happen. What is not here (messages and snapshots arriving, disks finishing, silence being
+/// noticed) may always happen.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+pub struct Budget {
+    /// Election timers running out.
+    pub elections: u8,
+    /// Heartbeat timers running out.
+    pub heartbeats: u8,
+    /// Proposals to leaders.
+    pub proposals: u8,
+    /// Reads on leaders.
+    pub reads: u8,
+    /// Members dying.
+    pub crashes: u8,
+    /// Messages taken off the wire.
+    pub drops: u8,
+    /// Messages arriving and staying under way all the same.
+    pub duplicates: u8,
+    /// Changes of membership asked for.
+    pub changes: u8,
+    /// Snapshots made, and logs compacted.
+    pub compactions: u8,
+    /// Transfers of leadership asked for.
+    pub transfers: u8,
 }
 
 /// Something that must happen somewhere in a world, or it proves nothing.
@@ -313,97 +337,6 @@ fn handing_over(deep: bool) -> Configuration {
         prompt_trials: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::HandedOver],
-    }
-}
-
-fn elected(world: &Configuration, scene: &ModelState) -> bool {
-    scene.cluster.ledger.elections() > (world.begin)().ledger.elections()
-}
-
-impl Wanted {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Elected => "elected",
-            Self::ElectedAtFirst => "elected at the first attempt",
-            Self::Committed => "committed",
-            Self::Reconfigured => "reconfigured",
-            Self::SnapshotInstalled => "snapshot installed",
-            Self::ReadServed => "read served",
-            Self::HandedOver => "handed over",
-            Self::Overwritten => "overwritten",
-        }
-    }
-
-    fn property(self) -> Property<Configuration> {
-        let condition: fn(&Configuration, &ModelState) -> bool = match self {
-            Self::Elected => elected,
-            Self::ElectedAtFirst => {
-                |world, scene| elected(world, scene) && scene.left.elections + 1 == world.budget.elections
-            }
-            Self::Committed => {
-                |world, scene| scene.left.proposals < world.budget.proposals && scene.cluster.ledger.acknowledged() > 0
-            }
-            Self::Reconfigured => |_, scene| scene.cluster.ledger.reconfigurations() > 0,
-            Self::SnapshotInstalled => |_, scene| scene.installed,
-            Self::ReadServed => |_, scene| scene.served,
-            Self::HandedOver => |_, scene| scene.handed_over,
-            Self::Overwritten => |_, scene| scene.cluster.ledger.overwritten() > 0,
-        };
-        Property::sometimes(self.name(), condition)
-    }
-}
-
-/// What no promise is named for: an invariant that the core asserts of itself.
-pub(super) const OWN_ASSERTIONS: &str = "the core's own assertions";
-
-/// The promise as a property. (Properties are plain functions, so each needs its own.)
-fn kept(promise: SafetyProperty) -> Property<Configuration> {
-    fn keeps(scene: &ModelState, promise: SafetyProperty) -> bool {
-        scene.breach.as_deref().and_then(SafetyProperty::broken_by) != Some(promise)
-    }
-    let condition: fn(&Configuration, &ModelState) -> bool = match promise {
-        SafetyProperty::OneLeaderPerTerm => |_, scene| keeps(scene, SafetyProperty::OneLeaderPerTerm),
-        SafetyProperty::LogMatching => |_, scene| keeps(scene, SafetyProperty::LogMatching),
-        SafetyProperty::LeaderCompleteness => |_, scene| keeps(scene, SafetyProperty::LeaderCompleteness),
-        SafetyProperty::StateMachineSafety => |_, scene| keeps(scene, SafetyProperty::StateMachineSafety),
-        SafetyProperty::CommittedIsDurable => |_, scene| keeps(scene, SafetyProperty::CommittedIsDurable),
-        SafetyProperty::AcknowledgedSurvives => |_, scene| keeps(scene, SafetyProperty::AcknowledgedSurvives),
-        SafetyProperty::FreshReads => |_, scene| keeps(scene, SafetyProperty::FreshReads),
-        SafetyProperty::RefusedIsRefused => |_, scene| keeps(scene, SafetyProperty::RefusedIsRefused),
-        SafetyProperty::MirrorEqualsDisk => |_, scene| keeps(scene, SafetyProperty::MirrorEqualsDisk),
-    };
-    Property::always(promise.name(), condition)
-}
-
-impl Model for Configuration {
-    type State = ModelState;
-    type Action = Action;
-
-    fn init_states(&self) -> Vec<ModelState> {
-        vec![ModelState::new((self.begin)(), self.budget)]
-    }
-
-    fn actions(&self, scene: &ModelState, actions: &mut Vec<Action>) {
-        scene.actions(self, actions);
-    }
-
-    fn next_state(&self, scene: &ModelState, action: Action) -> Option<ModelState> {
-        scene.after(self, action)
-    }
-
-    fn properties(&self) -> Vec<Property<Self>> {
-        let own = |_: &Self, scene: &ModelState| {
-            scene.breach.as_deref().is_none_or(|breach| SafetyProperty::broken_by(breach).is_some())
-        };
-        let mut properties: Vec<_> = SafetyProperty::ALL.into_iter().map(kept).collect();
-        properties.push(Property::always(OWN_ASSERTIONS, own));
-        properties.extend(self.wanted.iter().map(|wanted| wanted.property()));
-        properties
-    }
-
-    fn within_boundary(&self, scene: &ModelState) -> bool {
-        let in_terms = scene.cluster.running().all(|(_, raft)| raft.status().ballot.term.0 <= self.last_term);
-        in_terms && scene.cluster.wire.len() <= self.most_messages
     }
 }
 

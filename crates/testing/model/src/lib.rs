@@ -16,13 +16,14 @@
 
 mod configuration;
 mod initial_states;
+mod properties;
 mod report;
 mod transitions;
 
-pub use configuration::{Configuration, configurations};
+pub use configuration::{Budget, Configuration, configurations};
 pub use initial_states::led;
 pub use report::{Report, Verdict};
-pub use transitions::{Action, Budget, ModelState};
+pub use transitions::{Action, ModelState};
 
 use std::num::NonZeroUsize;
 use std::time::Instant;

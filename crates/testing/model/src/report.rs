@@ -7,7 +7,8 @@ use std::time::Duration;
 use raft::testing::{SafetyProperty, render};
 use stateright::{Checker, Path};
 
-use super::configuration::{Configuration, OWN_ASSERTIONS};
+use super::configuration::Configuration;
+use super::properties::OWN_ASSERTIONS;
 use super::transitions::{Action, ModelState, StepEffects};
 
 /// See the file's head.

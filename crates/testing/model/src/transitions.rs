@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use raft::testing::Cluster;
 use raft::{Effects, Envelope, Index, Input, Message, NodeId, Role, Tag};
 
-use super::configuration::Configuration;
+use super::configuration::{Budget, Configuration};
 
 /// An ensemble at one moment, and what may still happen to it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -22,32 +22,6 @@ pub struct ModelState {
     pub handed_over: bool,
     /// The assertion that failed on the way here, if one did: nothing comes after it.
     pub breach: Option<String>,
-}
-
-/// How often what may happen. What is not here (messages and snapshots arriving, disks finishing, silence being
-/// noticed) may always happen.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Budget {
-    /// Election timers running out.
-    pub elections: u8,
-    /// Heartbeat timers running out.
-    pub heartbeats: u8,
-    /// Proposals to leaders.
-    pub proposals: u8,
-    /// Reads on leaders.
-    pub reads: u8,
-    /// Members dying.
-    pub crashes: u8,
-    /// Messages taken off the wire.
-    pub drops: u8,
-    /// Messages arriving and staying under way all the same.
-    pub duplicates: u8,
-    /// Changes of membership asked for.
-    pub changes: u8,
-    /// Snapshots made, and logs compacted.
-    pub compactions: u8,
-    /// Transfers of leadership asked for.
-    pub transfers: u8,
 }
 
 /// One thing that happens.

@@ -7,7 +7,8 @@ use raft::Body;
 use state::Delta;
 
 use super::listing::Listing;
-use super::restore::{Until, points, read_entries};
+use super::points::{Until, points};
+use super::entries::read_entries;
 use super::{Object, ObjectStore, may_descend, named};
 
 /// What the archive tells about one ensemble.

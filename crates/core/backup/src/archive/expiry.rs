@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use super::outline::KEYS;
-use super::restore::points;
+use super::points::points;
 use super::{Object, ObjectStore, may_descend, named};
 use crate::BackupOptions;
 

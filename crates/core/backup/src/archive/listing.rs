@@ -4,7 +4,7 @@
 use std::io;
 
 use super::newest::Newest;
-use super::restore::reach;
+use super::points::reach;
 use super::{Object, Place};
 
 pub(super) struct Listing {

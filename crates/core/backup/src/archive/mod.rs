@@ -14,6 +14,7 @@
 //! It may not know where objects lie: that is an [`ObjectStore`].
 
 mod ensembles;
+mod entries;
 mod expiry;
 mod guard;
 mod lag;
@@ -22,6 +23,7 @@ mod newest;
 mod object_store;
 mod outline;
 mod place;
+mod points;
 mod read_ahead;
 mod restore;
 mod spans;
@@ -36,7 +38,8 @@ use raft::Entry;
 pub use self::lag::Progress;
 pub use self::object_store::{FolderStore, ObjectStore};
 pub use self::place::Place;
-pub use self::restore::{ArchiveState, RestoreError, RestorePoint, Restored, Until, restore, states};
+pub use self::points::{RestorePoint, Until};
+pub use self::restore::{ArchiveState, RestoreError, Restored, restore, states};
 pub use self::spans::{ArchiveSpan, ArchiveSpans, spans};
 pub(crate) use self::worker::ArchiveWorker;
 use member::codec::{Reader, Writer};

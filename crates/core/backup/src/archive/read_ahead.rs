@@ -7,7 +7,7 @@ use std::sync::mpsc::sync_channel;
 use node::Batch;
 use raft::Entry;
 
-use super::restore::{entries_in, read_bytes, read_entries};
+use super::entries::{entries_in, read_bytes, read_entries};
 use super::{Object, Place};
 
 /// Threads that read. Each holds one object at a time.

@@ -2,32 +2,22 @@
 //! the state.
 
 use std::cmp::Reverse;
-use std::io::{self, BufReader, Read as _};
+use std::io::{self, BufReader};
 use std::sync::Arc;
 
-use raft::{Body, Entry, Index, LogId, Term};
+use raft::{Body, Index, LogId, Term};
 use state::{Delta, State};
 
 use super::ensembles::wanted;
 use super::listing::Listing;
+use super::points::{RestorePoint, Until, points, reach};
 use super::read_ahead::read_ahead;
-use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, Place, decode_entries, named, open};
-use crate::backup_file::specs;
-use node::{Batch, Protocol, load_stream};
+use super::{Object, ObjectStore, Place, named, open};
+use crate::beginning::specs;
+use node::{Protocol, load_stream};
 
 /// Bytes that are read at a time.
 const READ_AHEAD: usize = 256 << 10;
-
-/// Which moment is wanted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Until {
-    /// The newest that there is.
-    Newest,
-    /// The last at which the state had this revision.
-    Revision(u64),
-    /// This one, by the leaders' clocks, in milliseconds since 1970: everything that was decided up to then.
-    UnixMilliseconds(u64),
-}
 
 /// A state that was made again.
 pub struct Restored {
@@ -49,17 +39,6 @@ impl Restored {
         let unix_milliseconds = self.state.time_milliseconds();
         RestorePoint { index: self.last.1, revision, unix_milliseconds }
     }
-}
-
-/// A moment that an archive gives back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RestorePoint {
-    /// The entry behind which it is.
-    pub index: u64,
-    /// Its revision.
-    pub revision: u64,
-    /// The leader's time of the last change before it, in milliseconds since 1970.
-    pub unix_milliseconds: u64,
 }
 
 /// Why an archive does not give a moment back.
@@ -123,20 +102,6 @@ pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveState>> {
         Object::Entries { .. } => None,
     };
     Ok(objects.iter().filter_map(state).collect())
-}
-
-/// Up to which entry the entries of an ensemble follow this one without a hole. The objects come in the order of their names.
-pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
-    let mut reached = from;
-    for object in objects {
-        if let Object::Entries { ensemble, first, last } = *object
-            && ensemble == of
-            && first <= reached.saturating_add(1)
-        {
-            reached = reached.max(last);
-        }
-    }
-    reached
 }
 
 /// Makes the state of a moment again. With several ensembles in the archive it is that of the one that is named, or else
@@ -249,39 +214,6 @@ fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) 
         Until::UnixMilliseconds(wanted) if wanted > end.unix_milliseconds => Err(RestoreError::Ended { end }),
         _ => Ok(()),
     }
-}
-
-/// The entries of an object, if they are those that its name promises.
-pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
-    entries_in(object, read_bytes(store, object, ENTRIES_BYTES_MAX)?)
-}
-
-/// The first bytes of an object.
-pub(super) fn read_bytes(store: &mut dyn ObjectStore, object: Object, most: u64) -> io::Result<Vec<u8>> {
-    let name = object.name();
-    let mut bytes = Vec::new();
-    open(store, &name)?.take(most).read_to_end(&mut bytes).map_err(|problem| named(&name, &problem))?;
-    Ok(bytes)
-}
-
-pub(super) fn entries_in(object: Object, bytes: Vec<u8>) -> io::Result<Vec<Entry<Batch>>> {
-    let name = object.name();
-    let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;
-    let held = (previous.saturating_add(1), previous.saturating_add(entries.len() as u64));
-    if !matches!(object, Object::Entries { first, last, .. } if (first, last) == held) {
-        return Err(named(&name, &format!("it holds the entries {} to {}", held.0, held.1)));
-    }
-    Ok(entries)
-}
-
-/// The moments of an ensemble's snapshots.
-pub(super) fn points(objects: &[Object], of: u64) -> impl Iterator<Item = RestorePoint> {
-    objects.iter().filter_map(move |object| match *object {
-        Object::Snapshot { ensemble, index, revision, time_milliseconds } if ensemble == of => {
-            Some(RestorePoint { index, revision, unix_milliseconds: time_milliseconds })
-        }
-        _ => None,
-    })
 }
 
 /// The newest snapshot at or before the moment.

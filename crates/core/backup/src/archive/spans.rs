@@ -6,7 +6,7 @@ use std::io;
 use raft::Body;
 use state::{Delta, Edit};
 
-use super::restore::read_entries;
+use super::entries::read_entries;
 use super::{Object, ObjectStore, RestorePoint, named};
 use crate::BackupOptions;
 

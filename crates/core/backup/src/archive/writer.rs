@@ -13,7 +13,7 @@ use tracing::warn;
 use super::expiry::has_other_keys;
 use super::newest::{NEWEST, Newest};
 use super::outline::Outline;
-use super::restore::{points, reach};
+use super::points::{points, reach};
 use super::{Object, ObjectStore, encode_entries, named};
 use crate::BackupOptions;
 use crate::backup_file::backup_pieces;

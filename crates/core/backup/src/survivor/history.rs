@@ -16,7 +16,7 @@ use raft::{Body, Entries, Fetch, Index, LogId, Reader, SnapshotMeta, Span, Spans
 use state::State;
 
 use super::Survivor;
-use crate::backup_file::specs;
+use crate::beginning::specs;
 use crate::{Beginning, REVISIONS_AHEAD};
 
 /// Bytes of entries that are read at a time.

@@ -1,0 +1,46 @@
+//! The last step of a restore: writes the state of a backup into the data folder of a new ensemble's member.
+
+use std::io;
+use std::sync::Arc;
+
+use node::{Options, Protocol};
+use state::State;
+
+use crate::beginning::{Beginning, FIRST, check_empty};
+use crate::survivor::{History, folder_swap, read_survivor};
+
+/// Makes the empty data folder of one member of a new ensemble that begins with this state. To be done for every member
+/// with the same state, `revisions_ahead` and list of members: all of them are its voters, also those that joined the old ensemble
+/// ([`Options::join`]).
+///
+/// # Errors
+/// [`check_target`] refuses the folder, or it cannot be written.
+pub fn bootstrap_from(
+    options: &Options,
+    protocols: &[Arc<dyn Protocol>],
+    state: State,
+    revisions_ahead: u64,
+) -> io::Result<()> {
+    let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let beginning = Beginning::restored(options, state, revisions_ahead, now.as_secs().saturating_mul(1000));
+    if !has_only_waited(options, protocols) {
+        return beginning.create(options, protocols);
+    }
+    beginning.create(&folder_swap::prepare(options)?, protocols)?;
+    folder_swap::exchange(&options.data, now.as_secs()).map(drop)
+}
+
+/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for a cluster.
+///
+/// # Errors
+/// It holds something else.
+pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
+    if has_only_waited(options, protocols) { Ok(()) } else { check_empty(&options.data) }
+}
+
+fn has_only_waited(options: &Options, protocols: &[Arc<dyn Protocol>]) -> bool {
+    let Ok(held) = read_survivor(&options.data, protocols) else { return false };
+    let is_new = held.problems.is_empty() && held.ensemble_id == 0 && held.last.1 <= FIRST.index.0;
+    let is_blank = |history: History| history.lost.is_none() && history.state.bytes() == 0;
+    is_new && History::of(&mut [held], options, protocols).is_ok_and(is_blank)
+}
