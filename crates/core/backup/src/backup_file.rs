@@ -1,10 +1,8 @@
-//! Backup files: taken from a running member, verified, and restored as the first state of a new ensemble. It may not know where
-//! the file comes from or goes to.
+//! Backup files: encodes the state of a running member, and reads and verifies such a file.
 //!
-//! The file is a snapshot as members write it (`docs/formats.md`). What it says of the log and the members of the
-//! ensemble it was taken from is for people; a new ensemble begins with members, log and history of its own. Its revision
-//! is far beyond any that the old one can have given since, and everything before it is compacted: a watcher that comes
-//! with a place in the old history is told so, and never continues in the wrong one.
+//! The file has the format of a snapshot (`docs/formats.md`). Its log position and membership are only informative: a
+//! restored ensemble has its own members, log and history. That ensemble starts at a far higher revision, with all
+//! earlier ones compacted. So a watcher with an old revision gets an error, and never continues in the wrong history.
 
 use std::io;
 use std::path::Path;
@@ -13,24 +11,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 use log::Folder;
 use raft::{Index, LogId, Membership, SnapshotMeta, Term};
-use state::snapshot::TableSize;
 use state::State;
+use state::snapshot::TableSize;
 
 use crate::beginning::{FIRST, specs};
 use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
-/// How far the revision of a restored ensemble is at least ahead of the backup, by default. It passes 99 loads without
-/// the help of [the clock](member::restored).
+/// The default for the least revision jump of a restore. It exceeds the jumps of 99 loads of data into the old
+/// ensemble, without relying on [the clock](member::restored).
 pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
 
-/// The pieces of a backup of what is published on this member, to be written one behind the other.
+/// Encodes a member's published state as a backup. The file is the concatenation of the pieces.
 pub fn backup_pieces(view: &View, taken_on: NodeId) -> impl Iterator<Item = Bytes> + Send + use<> {
     let last = LogId::new(Term(view.term), Index(view.index));
     let meta = SnapshotMeta { last, membership: Membership::of_voters([taken_on]) };
     snapshot_pieces(&meta, &view.state)
 }
 
-/// The first piece of a backup that no ensemble made. The blocks of a state follow.
+/// The header for a backup file of imported data. The caller appends the blocks of a state.
 #[must_use]
 pub fn backup_head() -> Bytes {
     snapshot_head(&SnapshotMeta { last: FIRST, membership: Membership::of_voters([NodeId(1)]) })
@@ -39,7 +37,7 @@ pub fn backup_head() -> Bytes {
 /// Checks a backup, as [`read_backup`] does, in little memory. Returns the sizes of its tables.
 ///
 /// # Errors
-/// It cannot be read, or is not whole.
+/// The file is unreadable, truncated or corrupt.
 pub fn check_backup(file: &Path) -> io::Result<Vec<TableSize>> {
     let (folder, name) = place(file)?;
     Snapshots::read_only(folder, Vec::new()).check(name)
@@ -53,9 +51,9 @@ fn place(file: &Path) -> io::Result<(Folder, &str)> {
     Ok((Folder::inspect(parent).map_err(io::Error::other)?, name))
 }
 
-/// A backup that was read and is whole.
+/// A backup that was read and verified.
 pub struct Backup {
-    /// The entry of the log after which it was taken, and the term.
+    /// The index and the term of the last entry in the backup.
     pub taken_at: (u64, u64),
     /// The state.
     pub state: State,
@@ -64,9 +62,9 @@ pub struct Backup {
 /// Reads a backup, or a snapshot in a member's folder, from the first to the last byte.
 ///
 /// # Errors
-/// It cannot be read, is not whole, or is from before the first entry.
+/// The file is unreadable, truncated or corrupt, or its member had applied no entry.
 pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<Backup> {
-    // A file that was never there is not one that a member deleted.
+    // Fail here for a missing file, so that it is not reported as deleted during the read.
     std::fs::metadata(file)?;
     let (folder, name) = place(file)?;
     let read = Snapshots::read_only(folder, specs(protocols)).read_whole(name);

@@ -1,4 +1,5 @@
-//! The first snapshot and the first record of an ensemble that begins with data. It may not know where the data come from.
+//! Writes the first snapshot and the first log record of an ensemble that starts with data. Its initial members are
+//! called *founders*.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,11 +17,10 @@ use node::{LOG_FOLDER, Options, Protocol, SNAPSHOT_FOLDER, Snapshots, random};
 use raft::{Ballot, Entries, Index, LogId, Membership, SnapshotMeta, Term, Ticket, Write};
 use state::{State, TableId, TableSpec};
 
-
-/// The entry that such an ensemble's log begins behind.
+/// The last entry of the first snapshot. The log starts after it.
 pub(crate) const FIRST: LogId = LogId { term: Term(1), index: Index(1) };
 
-/// The first data of the founders of an ensemble.
+/// The initial content of a founder's data folder.
 pub struct Beginning {
     pub(crate) membership: Membership,
     pub(crate) state: State,
@@ -31,17 +31,18 @@ pub struct Beginning {
 }
 
 impl Beginning {
-    /// The beginning of all members of `options` with the state of a backup.
+    /// The beginning of an ensemble with the members of `options` and the state of a backup.
     #[must_use]
     pub fn restored(options: &Options, state: State, revisions_ahead: u64, unix_milliseconds: u64) -> Beginning {
-        // By the mark, members refuse those with another backup, with none, and of the old ensemble.
+        // This number identifies the backup. A founder refuses peers with another backup, with none, or from the old
+        // ensemble.
         let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
         let number = state.revision().saturating_add(revisions_ahead) ^ content;
         let membership = restored::mark(marked(Roster::founding(&options.members), number));
         Beginning { membership, state, revisions_ahead, term: restored::first_term(unix_milliseconds) }
     }
 
-    /// Writes it into the empty data folder of `options`.
+    /// Writes the snapshot and the log into the empty data folder of `options`.
     pub(crate) fn create(self, options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
         check_empty(&options.data)?;
         let salt = u32::try_from(random() >> 32).expect("32 bits are left");
@@ -50,7 +51,8 @@ impl Beginning {
         })
     }
 
-    /// Writes it for the member of `options`. `open` gives the empty folders of the snapshots and of the log, by their names.
+    /// Writes the snapshot and the log of the member of `options`. `open` returns the empty subfolder with a given
+    /// name.
     ///
     /// # Errors
     /// The storage fails, or the options do not list their own member.
@@ -65,8 +67,8 @@ impl Beginning {
         let name = options.own().ok_or_else(|| io::Error::other("the member is not in [[members]]"))?.name.clone();
         let meta = SnapshotMeta { last: FIRST, membership: using_tables_of(&state, protocols, membership) };
         state.begin_new_history(revisions_ahead);
-        let order = SnapshotRequest { meta: meta.clone(), state, alone: true };
-        Snapshots::open(open(SNAPSHOT_FOLDER)?, specs(protocols))?.save(&order)?;
+        let request = SnapshotRequest { meta: meta.clone(), state, alone: true };
+        Snapshots::open(open(SNAPSHOT_FOLDER)?, specs(protocols))?.save(&request)?;
         crash_site("found.after-snapshot");
         let identity = Identity { ensemble: options.ensemble.clone(), member: options.id.0, name };
         let log_options =
@@ -92,15 +94,16 @@ impl Beginning {
     }
 }
 
-/// The membership of founders that begin with what this number stands for: see [`member::initial_revision`].
+/// Tags the membership with a number that identifies the founders' initial data: see [`member::initial_revision`].
 pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
     let roster = Roster { identity: mark(beginning), ..Roster::of(&membership) };
     Membership { notes: roster.encode(), ..membership }
 }
 
-/// The membership of an ensemble that uses the optional tables of each protocol with rows: releases without them are not let in.
-/// Its empty tables count too, or the protocol would wait for all members before it is served. Recorded decisions need the
-/// newest version as well.
+/// Sets the membership's feature level for this state, so that releases that cannot read it are refused.
+///
+/// If one optional table of a protocol has rows, all of them count as used. Otherwise the protocol would wait for all
+/// members before it serves. Recorded decisions also need the newest version.
 fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
     let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
         protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
@@ -122,7 +125,7 @@ pub(crate) fn check_empty(folder: &Path) -> io::Result<()> {
     };
     for entry in entries {
         let found = entry?.file_name();
-        // The root of a file system has a folder of its own.
+        // The root of a file system has `lost+found`.
         if found != "lost+found" {
             let folder = folder.display();
             let found = found.display();

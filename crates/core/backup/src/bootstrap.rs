@@ -9,9 +9,8 @@ use state::State;
 use crate::beginning::{Beginning, FIRST, check_empty};
 use crate::survivor::{History, folder_swap, read_survivor};
 
-/// Makes the empty data folder of one member of a new ensemble that begins with this state. To be done for every member
-/// with the same state, `revisions_ahead` and list of members: all of them are its voters, also those that joined the old ensemble
-/// ([`Options::join`]).
+/// Initialises the data folder of one member of a new ensemble with this state. Call it for every member, with the same
+/// state, `revisions_ahead` and member list. All of them become voters, even with [`Options::join`].
 ///
 /// # Errors
 /// [`check_target`] refuses the folder, or it cannot be written.
@@ -30,10 +29,11 @@ pub fn bootstrap_from(
     folder_swap::exchange(&options.data, now.as_secs()).map(drop)
 }
 
-/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for a cluster.
+/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for
+/// a cluster.
 ///
 /// # Errors
-/// It holds something else.
+/// The folder holds other data, or its member is running.
 pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::Result<()> {
     if has_only_waited(options, protocols) { Ok(()) } else { check_empty(&options.data) }
 }

@@ -1,5 +1,5 @@
-//! The data folder of a founder whose ensemble begins at a chosen revision: see [`member::initial_revision`]. It may not know how a
-//! configuration spells it.
+//! Prepares the data folder of a founder (an initial member) whose ensemble starts at a chosen revision. See
+//! [`member::initial_revision`].
 
 use std::fs::{self, File};
 use std::io;
@@ -12,11 +12,11 @@ use state::State;
 
 use crate::beginning::{Beginning, FIRST, marked, specs};
 
-/// The folder in which the beginning is made.
+/// The subfolder in which the snapshot and the log are built.
 const UNFINISHED: &str = "founding.unfinished";
 
-/// Lets a new ensemble begin at this revision: makes the data folder of one of its founders. Does nothing for a member that
-/// joins, for one that has a log, and for revisions up to 1, at which every other ensemble begins.
+/// Initialises a founder's data folder, so that the ensemble starts at `revision`. Does nothing if the member joins or
+/// already has a log, or if `revision` is at most the default of 1.
 ///
 /// # Errors
 /// The folder cannot be written.
@@ -27,8 +27,9 @@ pub fn begin_at(revision: u64, options: &Options, protocols: &[Arc<dyn Protocol>
         return Ok(());
     }
     if data.join(SNAPSHOT_FOLDER).exists() {
-        // Either the last step is left to be taken, or this is no new folder: the start says what is wrong with it.
-        return if unfinished.join(LOG_FOLDER).exists() { take_place(&unfinished, data, LOG_FOLDER) } else { Ok(()) };
+        // Either a crash came before the last rename, or the folder has lost its log. The member's start reports the
+        // latter.
+        return if unfinished.join(LOG_FOLDER).exists() { move_folder(&unfinished, data, LOG_FOLDER) } else { Ok(()) };
     }
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished)?;
@@ -37,12 +38,12 @@ pub fn begin_at(revision: u64, options: &Options, protocols: &[Arc<dyn Protocol>
     let state = State::new(&specs(protocols));
     let beginning = Beginning { membership, state, revisions_ahead: revision - 1, term: FIRST.term };
     beginning.create(&Options { data: unfinished.clone(), ..options.clone() }, protocols)?;
-    take_place(&unfinished, data, SNAPSHOT_FOLDER)?;
-    take_place(&unfinished, data, LOG_FOLDER)
+    move_folder(&unfinished, data, SNAPSHOT_FOLDER)?;
+    move_folder(&unfinished, data, LOG_FOLDER)
 }
 
-/// Moves one of the folders to where the member looks for it.
-fn take_place(from: &Path, to: &Path, folder: &str) -> io::Result<()> {
+/// Durably moves the subfolder `folder` from `from` to `to`.
+fn move_folder(from: &Path, to: &Path, folder: &str) -> io::Result<()> {
     fs::rename(from.join(folder), to.join(folder))?;
     File::open(from)?.sync_all()?;
     File::open(to)?.sync_all()

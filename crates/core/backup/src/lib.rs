@@ -1,7 +1,7 @@
-//! Backups: the state of one moment as a file, every moment since as a continuous archive, and a new ensemble that begins with
-//! either of them or with what is left of a lost one.
+//! Backup and disaster recovery. A new ensemble can start from a backup file, from a continuous backup, or from the
+//! data folders of an ensemble that lost its majority.
 //!
-//! | module | what it does |
+//! | module | job |
 //! |---|---|
 //! | [`backup_file`] | a backup as a file |
 //! | [`bootstrap`] | a member's data folder from the state of a backup |
@@ -10,7 +10,7 @@
 //! | [`initial_revision`] | a new ensemble that begins at a chosen revision |
 //! | [`survivor`] | a new ensemble from the data folders that are left, when the majority is lost |
 //!
-//! It may not know any protocol's words.
+//! This crate must not depend on any protocol, or on the syntax of the configuration file.
 
 mod archive;
 mod backup_file;
@@ -29,8 +29,7 @@ pub use archive::{
     RestorePoint, Restored, Until, restore as restore_archive, spans as archive_spans, states as archive_states,
 };
 pub use backup_file::{
-    Backup, REVISIONS_AHEAD, backup_head, backup_pieces,  check_backup, check_backup_from, 
-    read_backup, read_backup_from,
+    Backup, REVISIONS_AHEAD, backup_head, backup_pieces, check_backup, check_backup_from, read_backup, read_backup_from,
 };
 pub use beginning::Beginning;
 pub use bootstrap::{bootstrap_from, check_target};
@@ -40,7 +39,7 @@ pub use survivor::{
     History, LostEntries, Survivor, check_former_folders, finish_new_ensemble, force_new_ensemble, read_survivor,
 };
 
-/// Starts a member that keeps a continuous backup, if it is to keep one: see [`node::start`].
+/// Starts a member like [`node::start`], with a continuous backup if `backup` is set.
 ///
 /// # Errors
 /// As [`node::start`].

@@ -1,4 +1,4 @@
-//! Options of a continuous backup: its place and its intervals. It may not know how the settings are spelt in a file.
+//! Options of a continuous backup: its location, intervals and retention.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,13 +12,13 @@ pub struct BackupOptions {
     pub place: Place,
     /// An empty member bootstraps no ensemble until it knows that this place and its folders hold no backup.
     pub checked_before_bootstrap: Option<Place>,
-    /// How often what was committed meanwhile is put there.
+    /// How often newly committed entries are uploaded.
     pub flush_interval: Duration,
-    /// How often the whole state is put there.
+    /// How often a snapshot of the whole state is uploaded.
     pub snapshot_interval: Duration,
-    /// How far back every moment can be restored; what is older goes. Zero: for ever.
+    /// How far back a restore can go. Objects that only older restores need are deleted. Zero keeps all objects.
     pub keep: Duration,
-    /// The running member sets it. Clones of the options share it.
+    /// The backup's progress, which the running member updates. Clones of the options share it.
     pub progress: Progress,
 }
 

@@ -1,8 +1,8 @@
-//! Recovery from the loss of a majority: reads the data folders of stopped members without changing them, and starts a new ensemble
-//! from their [`History`]. It may not know who decides that, or where the folders came from.
+//! Recovery from the loss of a majority. Reads the *survivors*, the remaining data folders of stopped members, without
+//! changing them. Then starts a new ensemble from their combined [`History`].
 //!
-//! The new ensemble gets a number of its own, by which the members that were lost are refused if they come back, a history of its
-//! own, and revisions far beyond any that the old one can have given.
+//! The new ensemble has a new ID, so it refuses lost members that come back. Its revisions start far above any that the
+//! old ensemble can have used.
 
 pub(crate) mod folder_swap;
 mod history;
@@ -27,9 +27,9 @@ use crate::beginning::specs;
 
 /// The data folder of a stopped member. Its entries and its state stay on the disk.
 pub struct Survivor<S: Storage = Folder> {
-    /// Whose folder it is. If that is lost, it has the member 0 and empty names.
+    /// The folder's owner. If the identity file is lost, the member number is 0 and the names are empty.
     pub identity: Identity,
-    /// The number of its ensemble; 0 if nothing intact tells it.
+    /// The ID of its ensemble; 0 if no intact snapshot or entry has it.
     pub ensemble_id: u64,
     /// Its newest term.
     pub term: u64,
@@ -39,7 +39,7 @@ pub struct Survivor<S: Storage = Folder> {
     pub surely_committed: u64,
     /// The end of its log is known. Otherwise it may have acknowledged more than `last`.
     pub is_end_known: bool,
-    /// What is damaged, in words.
+    /// A description of each damage that was found.
     pub problems: Vec<String>,
     log: S,
     entries: IntactEntries,
@@ -49,13 +49,13 @@ pub struct Survivor<S: Storage = Folder> {
     snapshot: Option<SnapshotMeta>,
 }
 
-/// Reads the data folder of a member that is stopped. Nobody can start that member while the result lives.
+/// Reads the data folder of a stopped member. The result holds the folder's lock, so the member cannot start.
 ///
 /// # Errors
-/// It is in use, is no member's, or cannot be read.
+/// The folder is in use, is not a member's, or cannot be read.
 pub fn read_survivor(data: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<Survivor> {
     let foreign = || io::Error::other(format!("{} is not the data folder of a member", data.display()));
-    // A lost folder is damage like any other. The other one stands in for it, because it holds none of its files.
+    // A missing subfolder counts as damage. The other subfolder is opened instead, and looks empty to that reader.
     let existing = |names: [&str; 2]| {
         names.map(|name| data.join(name)).into_iter().find(|path| !matches!(path.try_exists(), Ok(false)))
     };
@@ -116,10 +116,10 @@ impl<S: Storage> Survivor<S> {
     }
 }
 
-/// Makes the member of `options` a new ensemble of itself alone. What it held stays, in the folder that is given back.
+/// Turns the member of `options` into a new single-member ensemble. Returns the folder that keeps its old data.
 ///
 /// # Errors
-/// Files cannot be written or renamed. What it held is where it was then, or some of it is set aside: see
+/// Files cannot be written or renamed. The old data are then unchanged, or partly moved aside: see
 /// [`finish_new_ensemble`].
 pub fn force_new_ensemble(
     options: &Options,
@@ -143,13 +143,13 @@ pub fn force_new_ensemble(
     let term = beginning.term.0;
     let kind = DiaryKind::Membership;
     beginning.create(&unfinished, protocols)?;
-    let told = DiaryEntry { unix_milliseconds, member: own, term, kind, text, facts: Facts::default() };
-    copy_diary(&options.data, &unfinished.data, &told)?;
+    let diary_entry = DiaryEntry { unix_milliseconds, member: own, term, kind, text, facts: Facts::default() };
+    copy_diary(&options.data, &unfinished.data, &diary_entry)?;
     folder_swap::exchange(&options.data, unix_milliseconds / 1000)
 }
 
-/// Takes the last steps of a [`force_new_ensemble`] that was interrupted when the old log was set aside already: what is new is
-/// whole by then, and takes its place. False if there is nothing to be finished.
+/// Completes a [`force_new_ensemble`] that was interrupted after it moved the old log aside. The new folders are
+/// complete by then, and only need renaming. Returns false if there was no such interruption.
 ///
 /// # Errors
 /// Folders cannot be renamed.

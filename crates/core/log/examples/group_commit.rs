@@ -1,11 +1,12 @@
-//! Benchmark of group commit, as a ratio to the least cost of durability on the same disk: a bare loop of one write and one
-//! fdatasync with batches of the same bytes, once into a growing file and once into space already written.
+//! Benchmark of group commit, as a ratio to the least cost of durability on the same disk: a bare loop of one write and
+//! one fdatasync with batches of the same bytes, once into a growing file and once into space already written.
 //!
 //! `cargo run --release -p conclave-log --example group_commit [FOLDER]` (a folder of its own is made in FOLDER, by
 //! default in the current one, and removed afterwards). The loops take turns, so that a busy disk is so for all.
 //!
-//! With large batches on a fast disk the processor is the limit: a batch of 2,000 records takes 0.44 ms of it. So the ratio falls to
-//! 0.6 on a disk in memory. Starting the disk on a part of a batch early (`sync_file_range`) gains 4 to 14 %, but needs unsafe code.
+//! With large batches on a fast disk the processor is the limit: a batch of 2,000 records takes 0.44 ms of it. So the
+//! ratio falls to 0.6 on a disk in memory. Starting the disk on a part of a batch early (`sync_file_range`) gains 4 to
+//! 14 %, but needs unsafe code.
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
 use std::error::Error;
@@ -66,13 +67,13 @@ fn measure(home: &Path, records: usize, length: usize) -> Result<(), Box<dyn Err
     let mut times = [const { Vec::new() }; 4];
     for round in 0..ROUNDS {
         for turn in 0..loops.len() {
-            // Forth and back: a disk is not done with a loop when its last sync returns, and the next one waits for it.
+            // The order alternates, because the disk is still busy after a loop's last sync and delays the next loop.
             let which = if round % 2 == 0 { turn } else { loops.len() - 1 - turn };
             times[which].push(loops[which]()?);
         }
     }
     let per_second = times.map(|mut times| {
-        // A disk that stands still for a moment does so to any of them: the slowest round of each does not count.
+        // A disk stall can hit any loop, so the slowest round of each is dropped.
         times.sort_unstable();
         times.pop();
         (batches * times.len()) as f64 / times.iter().sum::<Duration>().as_secs_f64()

@@ -1,7 +1,10 @@
-//! Segments that were set aside, and the reading of intact records around damage. It may not know what a record means.
+//! Segments that a salvage has set aside, and a scan that reads the intact records of a damaged segment.
 //!
-//! A damaged log may hold the last copy of a record. So a [salvage](mod@crate::salvage) renames its segments to `*.aside`. The log
-//! never reads, reuses or removes such a file. Its user does, once it has the records again.
+//! A damaged log may hold the last copy of a record. So a [salvage](mod@crate::salvage) renames its segments to
+//! `*.aside`. The log never reads, reuses or removes such a file. The log's user removes it after recovering the
+//! records.
+//!
+//! The [crate's head](crate) defines the terms generation, salt and seal.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -11,10 +14,10 @@ use crate::error::StorageError;
 use crate::format::{
     FileKind, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordKind, SegmentHeader, aside_name, segment_name,
 };
-use crate::load::{load_header_if_there, salt_of_first_record};
-use crate::record::Record;
+use crate::load::{load_header_if_readable, salt_of_first_record};
 use crate::options::LogOptions;
 use crate::reading::{Place, record_of};
+use crate::record::Record;
 use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::walk::{Link, intact, next_candidate, record_at};
@@ -25,16 +28,17 @@ use crate::window::{Content, Window};
 pub struct SegmentFile {
     /// Its name in the folder.
     pub name: String,
-    /// It was set aside.
+    /// Whether a salvage has set the segment aside.
     pub is_aside: bool,
     generation: u64,
     salt: u32,
 }
 
-/// All segments of a folder, the oldest first. One without a header takes the salt of its first record, or of another segment.
+/// All segments of a folder, the oldest first. One without a header takes the salt of its first record, or of another
+/// segment.
 ///
 /// # Errors
-/// The storage's own.
+/// The storage fails.
 pub fn segment_files<S: Storage>(storage: &mut S) -> Result<Vec<SegmentFile>, StorageError> {
     let mut disk = Disk { storage };
     let mut found = Vec::new();
@@ -43,7 +47,7 @@ pub fn segment_files<S: Storage>(storage: &mut S) -> Result<Vec<SegmentFile>, St
         let (FileKind::Segment(generation) | FileKind::Aside(generation)) = kind else { continue };
         let file = disk.open(name)?;
         let length = disk.length(&file)?;
-        let salt = match load_header_if_there(&mut disk, &file, generation, length)? {
+        let salt = match load_header_if_readable(&mut disk, &file, generation, length)? {
             Ok(head) => Some(head.header.salt),
             Err(_) => salt_of_first_record(&mut disk, &file, generation)?,
         };
@@ -60,17 +64,17 @@ pub fn segment_files<S: Storage>(storage: &mut S) -> Result<Vec<SegmentFile>, St
 }
 
 impl SegmentFile {
-    /// Shows each intact record of the user from `offset` on, until `show` breaks. It holds one record in memory.
+    /// Calls `visit` with each intact data record from `offset` on, until `visit` breaks. Holds one record in memory.
     ///
-    /// Returns whether the segment is sealed, and nothing is lost between the last record that was shown and the seal.
+    /// Returns true if the segment is sealed, and has no damage between the last visited record and the seal.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn scan<S: Storage>(
         &self,
         storage: &mut S,
         offset: u64,
-        show: &mut dyn FnMut(Place, Record) -> ControlFlow<()>,
+        visit: &mut dyn FnMut(Place, Record) -> ControlFlow<()>,
     ) -> Result<bool, StorageError> {
         let mut disk = Disk { storage };
         let file = disk.open(self.name.clone())?;
@@ -93,7 +97,7 @@ impl SegmentFile {
             let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
             if let Some(record) = record_of(&Link { offset: position, header: found, body }) {
                 has_gap = false;
-                if show(Place { generation, offset: position as u64, sequence: record.sequence }, record).is_break() {
+                if visit(Place { generation, offset: position as u64, sequence: record.sequence }, record).is_break() {
                     break;
                 }
             }
@@ -105,7 +109,7 @@ impl SegmentFile {
     /// Removes a segment that was set aside. A crash may bring it back.
     ///
     /// # Errors
-    /// The storage's own. A file that is gone already is none.
+    /// The storage fails. A missing file is not an error.
     ///
     /// # Panics
     /// The segment is live.

@@ -1,15 +1,17 @@
-//! A batch of records made ready for the disk: headers, checksums, the order of the bytes. Pure.
+//! Encodes a batch of records for one vectored write, with headers and checksums. Does no I/O.
+//!
+//! The [crate's head](crate) defines the terms sequence, chain and salt.
 
 use std::io::IoSlice;
 
 use crate::format::{RecordHeader, RecordKind, SegmentHeader, body_checksum, padding, record_size, u32_at};
 
-/// A record to append, given in parts so that nobody has to join them first.
+/// A record to append. Its body comes in parts, so the caller need not concatenate them.
 #[derive(Clone, Copy, Debug)]
 pub struct Append<'a> {
-    /// Whose record it is. The log attaches no meaning to it.
+    /// A tag that the caller chooses. The log only stores it.
     pub group: u32,
-    /// The record's bytes: all parts, one behind the other.
+    /// The body is the concatenation of these parts.
     pub parts: &'a [&'a [u8]],
 }
 
@@ -19,31 +21,31 @@ impl Append<'_> {
     }
 }
 
-/// Where a batch goes: behind what.
+/// The end of the log, where a batch is appended.
 pub(crate) struct BatchPosition<'a> {
     /// The segment's header.
     pub(crate) segment: &'a SegmentHeader,
     /// The sequence of the batch's first record. All before it are durable.
     pub(crate) next: u64,
-    /// Checksum of the header before it.
+    /// Checksum of the header that precedes the batch.
     pub(crate) chain: u32,
 }
 
-/// A part of a record from this length on, in bytes, is written from where it lies. Shorter ones are copied behind each
-/// other first: the system takes longer to begin with one more piece than to copy it.
-const LENT: usize = 2 << 10;
+/// Parts of at least this many bytes are written without a copy. Shorter parts are copied into one buffer, because one
+/// more slice in a vectored write costs more than the copy.
+const BORROW_BYTES_MIN: usize = 2 << 10;
 
-/// How much memory is kept from one batch for the next, in bytes. What a larger one needs beyond that is its own.
+/// The most buffer capacity that is kept for the next batch, in bytes.
 const BUFFER_KEPT: usize = 1 << 20;
 
-/// Records made ready for the disk.
+/// An encoded batch.
 pub(crate) struct Encoded<'a> {
     pub(crate) kind: RecordKind,
-    /// All bytes in their order, but for the parts that are lent.
+    /// The bytes of the batch, without the borrowed parts.
     copied: Vec<u8>,
-    /// The long parts, each with its place in `copied`.
-    lent: Vec<(usize, &'a [u8])>,
-    /// Bytes in all.
+    /// The long parts, each with the offset in `copied` at which it belongs.
+    borrowed: Vec<(usize, &'a [u8])>,
+    /// Total size in bytes.
     pub(crate) size: u64,
     /// Checksum of the last header.
     pub(crate) chain: u32,
@@ -52,8 +54,7 @@ pub(crate) struct Encoded<'a> {
 }
 
 impl<'a> Encoded<'a> {
-    /// Encodes into `buffer`, which is empty. [`into_buffer`](Encoded::into_buffer) gives it back for the next batch, which
-    /// then needs no fresh memory.
+    /// Encodes into the empty `buffer`. [`into_buffer`](Encoded::into_buffer) returns the buffer for reuse.
     pub(crate) fn new(
         kind: RecordKind,
         records: &[Append<'a>],
@@ -64,7 +65,7 @@ impl<'a> Encoded<'a> {
         let SegmentHeader { generation, salt, .. } = *place.segment;
         let chain = place.chain;
         let next = place.next;
-        let mut encoded = Encoded { kind, copied: buffer, lent: Vec::new(), size: 0, chain, next };
+        let mut encoded = Encoded { kind, copied: buffer, borrowed: Vec::new(), size: 0, chain, next };
         for record in records {
             let length = record.length();
             let header = RecordHeader {
@@ -89,18 +90,18 @@ impl<'a> Encoded<'a> {
     }
 
     fn add(&mut self, part: &'a [u8]) {
-        if part.len() < LENT {
+        if part.len() < BORROW_BYTES_MIN {
             self.copied.extend_from_slice(part);
         } else {
-            self.lent.push((self.copied.len(), part));
+            self.borrowed.push((self.copied.len(), part));
         }
     }
 
-    /// The pieces in the order in which they lie on disk.
+    /// The slices to write, in order.
     pub(crate) fn slices(&self) -> Vec<IoSlice<'_>> {
-        let mut slices = Vec::with_capacity(2 * self.lent.len() + 2);
+        let mut slices = Vec::with_capacity(2 * self.borrowed.len() + 2);
         let mut begin = 0;
-        for &(place, part) in &self.lent {
+        for &(place, part) in &self.borrowed {
             slices.extend([IoSlice::new(&self.copied[begin..place]), IoSlice::new(part)]);
             begin = place;
         }

@@ -1,7 +1,8 @@
-//! The file `last-stop`: the newest record at the last clean stop. It knows no segment.
+//! The file `last-stop`, which holds the sequence of the newest record at the last clean stop.
 //!
-//! The mark behind the last records shares their block of the disk. If that block is lost, the records look like a torn write.
-//! This file is evidence in another place. It stays true while the log grows, so nothing removes it.
+//! The mark that proves the last records durable shares a disk block with them. If that block is lost, the records look
+//! like a torn write. This file is a second proof, in another block. It stays true while the log grows, so it is never
+//! removed.
 //!
 //! Layout: the sequence (8 bytes), then its CRC-32C (4).
 

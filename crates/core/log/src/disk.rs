@@ -1,4 +1,4 @@
-//! The storage, with each error told by what was asked of which file. Decides nothing, knows no format.
+//! A wrapper around [`Storage`] that adds the operation, the file name and the offset to each error.
 
 use std::io::{self, IoSlice};
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::error::{Operation, StorageError};
 use crate::storage::Storage;
 
-/// An open file that knows its name.
+/// An open file with its name.
 pub(crate) struct Named<F> {
     pub(crate) name: String,
     pub(crate) file: F,

@@ -1,4 +1,4 @@
-//! Errors of the log, in words that an operator can act on. Knows the log's terms, decides nothing.
+//! Errors of the log, with messages that an operator can act on.
 
 use std::fmt;
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::format::Fault;
 use crate::record::Sequence;
 
-/// What was asked of the storage when it failed.
+/// An operation of the storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Listing the folder.
@@ -16,7 +16,7 @@ pub enum Operation {
     Create,
     /// Opening a file.
     Open,
-    /// Asking for the length of a file.
+    /// Getting the length of a file.
     Measure,
     /// Reserving space for a file.
     Allocate,
@@ -52,26 +52,26 @@ impl fmt::Display for Operation {
     }
 }
 
-/// The storage refused an operation. Cheap to clone: the log keeps its first one and returns it for ever.
+/// A storage operation failed. Cloning is cheap, because the log returns its first failure from every later call.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error(
     "{operation} {file}{} failed: {source}",
     .offset.map_or_else(String::new, |offset| format!(" at offset {offset}"))
 )]
 pub struct StorageError {
-    /// What was asked.
+    /// The operation that failed.
     pub operation: Operation,
-    /// The file it was asked of; "the folder" for operations on the folder itself.
+    /// The file name, or "the folder" for an operation on the folder itself.
     pub file: String,
-    /// Where in the file, in bytes, for what has a place.
+    /// The byte offset of a read or a write.
     pub offset: Option<u64>,
-    /// What the storage answered.
+    /// The underlying I/O error.
     pub source: Arc<io::Error>,
 }
 
 impl StorageError {
-    /// Whether the storage had no space left (or a quota was reached): what passes when somebody makes room. A limit on the
-    /// size of files is another thing: no room helps against that.
+    /// Whether the disk is full or a quota is reached. A file size limit does not count: freeing space does not lift
+    /// it.
     #[must_use]
     pub fn is_full(&self) -> bool {
         is_full(&self.source)
@@ -84,11 +84,10 @@ pub fn is_full(error: &io::Error) -> bool {
     [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded].contains(&error.kind())
 }
 
-/// Why [`Log::open`](crate::Log::open) refused. It has changed nothing in the folder, except after `Failed`.
+/// An error of [`Log::open`](crate::Log::open). The folder is unchanged, except after `Failed`.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
-    /// A record that had been acknowledged cannot be read, or a segment is not what it was. The log must not be used
-    /// as if it were shorter.
+    /// An acknowledged record or a segment is corrupt. Truncating the log there would lose acknowledged records.
     #[error(
         "corrupt log file {file} at offset {offset}: {fault}{}{}",
         .sequence.map_or_else(String::new, |due| format!("; acknowledged record {due} is missing")),
@@ -97,13 +96,13 @@ pub enum OpenError {
     Damaged {
         /// The segment's file name.
         file: String,
-        /// Where in the file the first unreadable thing begins, in bytes.
+        /// The byte offset at which the damage begins.
         offset: u64,
         /// The first record that is lost, if it is known.
         sequence: Option<Sequence>,
-        /// What is wrong there.
+        /// The kind of damage.
         fault: Fault,
-        /// The next record whose header is intact, if any: how much is lost.
+        /// The next record with an intact header, if any. It shows the extent of the loss.
         intact: Option<Sequence>,
     },
     /// A segment between others (or known to have existed) is not in the folder.
@@ -112,7 +111,8 @@ pub enum OpenError {
         /// The name the file should have.
         file: String,
     },
-    /// The log was expected to exist ([`LogOptions::must_exist`](crate::LogOptions::must_exist)), and no segment is there.
+    /// The log was expected to exist ([`LogOptions::must_exist`](crate::LogOptions::must_exist)), and no segment is
+    /// there.
     #[error("log missing: the data folder has no log files")]
     Lost,
     /// The segment was written in a format this program does not know.
@@ -125,7 +125,7 @@ pub enum OpenError {
         /// The version this program writes and reads.
         known: u32,
     },
-    /// The file has the name of a segment and is none.
+    /// The file has the name of a segment, but lacks the magic bytes.
     #[error("{file} is not a log file of this program: its header is invalid")]
     NotOurs {
         /// The file's name.
@@ -146,7 +146,7 @@ pub enum OpenError {
     Failed(#[from] StorageError),
 }
 
-/// Why [`Log::append`](crate::Log::append) or [`Log::purge`](crate::Log::purge) did not do it.
+/// An error of [`Log::append`](crate::Log::append) or [`Log::purge`](crate::Log::purge).
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AppendError {
     /// A record is longer than a segment can hold. Nothing was written; the log is as before.
@@ -154,7 +154,7 @@ pub enum AppendError {
         "record {position} of the batch is too large: {length} bytes, the limit is {limit} (segment_size = {segment_size})"
     )]
     TooLarge {
-        /// Its place in the batch, from 0.
+        /// The record's index in the batch, from 0.
         position: usize,
         /// Its length in bytes.
         length: u64,
@@ -163,30 +163,29 @@ pub enum AppendError {
         /// The option that sets the limit.
         segment_size: u64,
     },
-    /// There is no space for another segment, and no segment of the reserve is left. The log is sound and stays usable:
-    /// purge something, or make room, and try again.
+    /// The disk has no space for another segment, and the reserve is used up. The log stays usable: purge it or free
+    /// disk space, then retry.
     #[error("disk full, and the reserve is used up ({failure}); {appended} records of the batch were appended")]
     Full {
-        /// What the storage answered.
+        /// The error from creating the segment.
         failure: StorageError,
         /// How many records of the batch are durable nevertheless: 0 unless the batch is longer than a segment.
         appended: usize,
     },
-    /// The storage failed. What the disk holds of the last batch is unknown; the log refuses all further calls with
-    /// this same error.
+    /// The storage failed, and any part of the last batch may be on disk. Every later call returns the same error.
     #[error(transparent)]
     Failed(#[from] StorageError),
 }
 
-/// There is no room on the disk for another segment: the log goes on in those of its reserve.
+/// The disk has no space for another segment, so the log uses the preallocated segments of its reserve.
 #[derive(Clone, Debug)]
 pub struct Shortage {
-    /// What the storage answered when a segment was to be made.
+    /// The error from creating the segment.
     pub failure: StorageError,
-    /// Segments that are left to go on in.
+    /// The number of spare segments that are left.
     pub left: usize,
-    /// [`LogOptions::reserve`](crate::LogOptions::reserve): how many there should be.
+    /// The configured number: [`LogOptions::reserve`](crate::LogOptions::reserve).
     pub reserve: usize,
-    /// Bytes that can still be appended: in those segments, and in what is left of the one that is being written.
+    /// Bytes that still fit in the spare segments and the active segment.
     pub bytes_left: u64,
 }

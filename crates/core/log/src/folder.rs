@@ -1,4 +1,4 @@
-//! The real folder, over plain system calls. It knows files and locks, nothing of what is in them.
+//! [`Storage`] on a folder of the real file system, with a lock that excludes a second writer.
 
 use std::fs;
 use std::io::{self, IoSlice};
@@ -12,9 +12,9 @@ use rustix::io::{Errno, retry_on_intr};
 
 use crate::storage::Storage;
 
-/// The file whose lock says that somebody uses the folder. It holds the process id, for people.
+/// The lock file. It holds the ID of the locking process, for error messages.
 const LOCK: &str = "lock";
-/// The most parts one system call takes.
+/// The most slices in one vectored write (`IOV_MAX`).
 const PARTS_MAX: usize = 1024;
 
 /// A folder of the file system, held by one opener at a time.
@@ -37,17 +37,17 @@ pub enum FolderError {
     Locked {
         /// The folder.
         path: PathBuf,
-        /// Who holds it, if that is known: "process 4711".
+        /// The holder of the lock, if known: "process 4711".
         holder: Option<String>,
     },
-    /// The system refused.
+    /// A system call failed.
     #[error("cannot {action} {}: {source}", .path.display())]
     NotOpened {
-        /// What was tried: "create the folder", "open", "lock", …
+        /// The action that failed, such as "create the folder", "open" or "lock".
         action: &'static str,
-        /// Of what.
+        /// The file or folder of that action.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
@@ -65,13 +65,13 @@ impl Folder {
         Ok(Folder { path: path.to_owned(), folder, _lock: Some(lock), is_writable: true })
     }
 
-    /// Opens an existing folder for reading only, without the lock: to look at the files of a member, be it running or
-    /// not. Everything that would change something fails.
+    /// Opens an existing folder read-only and without the lock, so its member may be running. Every write fails.
     pub fn inspect(path: &Path) -> Result<Folder, FolderError> {
         Ok(Folder { path: path.to_owned(), folder: open_folder(path)?, _lock: None, is_writable: false })
     }
 
-    /// Opens an existing folder for reading only, and locks it without a write. A copy that lacks the lock file has no user.
+    /// Opens an existing folder read-only, and locks it without a write. A folder without a lock file is not in use,
+    /// and stays unlocked.
     pub fn inspect_locked(path: &Path) -> Result<Folder, FolderError> {
         let inspected = Folder::inspect(path)?;
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW;
@@ -83,7 +83,7 @@ impl Folder {
         Ok(Folder { _lock: Some(file), ..inspected })
     }
 
-    /// Where it is.
+    /// The folder's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -124,7 +124,7 @@ fn lock(folder: &OwnedFd, path: &Path) -> Result<OwnedFd, FolderError> {
     take_lock(&file, path)?;
     let process = format!("{}\n", std::process::id());
     match rustix::fs::ftruncate(&file, 0).and_then(|()| rustix::io::pwrite(&file, process.as_bytes(), 0)) {
-        // The lock holds without the number, which is for people, and a member must start on a full disk.
+        // The lock works without the process ID, and a member must be able to start on a full disk.
         Ok(_) | Err(Errno::NOSPC | Errno::DQUOT) => Ok(file),
         Err(error) => Err(refused("write to", &file_path)(error)),
     }
@@ -154,8 +154,8 @@ impl Storage for Folder {
             let name = entry.file_name().to_string_lossy().into_owned();
             let kind = match entry.file_type() {
                 FileType::Unknown => {
-                    let facts = rustix::fs::statat(&self.folder, entry.file_name(), AtFlags::SYMLINK_NOFOLLOW)?;
-                    FileType::from_raw_mode(facts.st_mode)
+                    let stat = rustix::fs::statat(&self.folder, entry.file_name(), AtFlags::SYMLINK_NOFOLLOW)?;
+                    FileType::from_raw_mode(stat.st_mode)
                 }
                 kind => kind,
             };
@@ -186,7 +186,7 @@ impl Storage for Folder {
 
     fn allocate(&mut self, file: &OwnedFd, length: u64) -> io::Result<()> {
         match retry_on_intr(|| os::allocate(file, length)) {
-            // File systems that cannot reserve space get it written.
+            // The file system cannot preallocate, so writing zeros reserves the space.
             Err(Errno::OPNOTSUPP | Errno::NOSYS) => fill(file, self.length(file)?, length),
             result => Ok(result?),
         }
@@ -197,8 +197,8 @@ impl Storage for Folder {
     }
 
     fn room(&mut self) -> io::Result<u64> {
-        let facts = rustix::fs::fstatvfs(&self.folder)?;
-        Ok(facts.f_bavail.saturating_mul(facts.f_frsize))
+        let stat = rustix::fs::fstatvfs(&self.folder)?;
+        Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
     fn read_at(&mut self, file: &OwnedFd, mut offset: u64, mut buffer: &mut [u8]) -> io::Result<()> {
@@ -218,8 +218,8 @@ impl Storage for Folder {
         let mut left = &mut parts[..];
         IoSlice::advance_slices(&mut left, 0);
         while !left.is_empty() {
-            let turn = &left[..left.len().min(PARTS_MAX)];
-            let written = retry_on_intr(|| rustix::io::pwritev(file, turn, offset))?;
+            let chunk = &left[..left.len().min(PARTS_MAX)];
+            let written = retry_on_intr(|| rustix::io::pwritev(file, chunk, offset))?;
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
@@ -234,7 +234,7 @@ impl Storage for Folder {
     }
 
     fn drop_cache(&mut self, file: &OwnedFd, end: u64) -> io::Result<()> {
-        // The system takes a length of 0 for all, and one with the highest bit for a mistake.
+        // The kernel reads a length of 0 as the whole file, and rejects a length above `i64::MAX`.
         let Some(end) = NonZeroU64::new(end.min(i64::MAX.unsigned_abs())) else { return Ok(()) };
         match os::drop_cache(file, end) {
             // Not every file system has such a cache.
@@ -261,8 +261,8 @@ impl Storage for Folder {
 fn fill(file: &OwnedFd, mut offset: u64, length: u64) -> io::Result<()> {
     let zeros = vec![0; 1 << 20];
     while offset < length {
-        let turn = usize::try_from(length - offset).unwrap_or(usize::MAX).min(zeros.len());
-        offset += retry_on_intr(|| rustix::io::pwrite(file, &zeros[..turn], offset))? as u64;
+        let chunk = usize::try_from(length - offset).unwrap_or(usize::MAX).min(zeros.len());
+        offset += retry_on_intr(|| rustix::io::pwrite(file, &zeros[..chunk], offset))? as u64;
     }
     Ok(())
 }

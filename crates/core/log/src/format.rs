@@ -1,4 +1,5 @@
-//! The bytes of a segment: headers, checksums, names of files. Pure functions over byte slices; no I/O, no decisions.
+//! The on-disk format of a segment: headers, checksums and file names. Does no I/O. The [crate's head](crate) defines
+//! the terms.
 //!
 //! All integers are little-endian. A segment:
 //!
@@ -21,8 +22,8 @@
 //!     56  8  zero                          48  …  body, then zeros up to a multiple of 8
 //! ```
 //!
-//! Every checksum is a CRC-32C. Those of records begin with the salt. Since a header's checksum covers the body's and
-//! the header's before it, the checksum of the last header commits to the whole segment: that is the chain.
+//! Every checksum is a CRC-32C. Record checksums are seeded with the salt. A header's checksum covers the checksums of
+//! its body and of the previous header. So the records form a *chain*, whose last checksum covers the whole segment.
 
 use std::fmt;
 
@@ -30,9 +31,9 @@ use std::fmt;
 pub(crate) const HEADER_BLOCK: u64 = 4096;
 /// Bytes before the first record, as an index.
 pub(crate) const HEADER_BLOCK_LENGTH: usize = 4096;
-/// Where the segment header stands a second time: in another page and another sector than the first.
+/// Byte offset of the second copy of the segment header. It is in another 512-byte sector than the first.
 pub(crate) const HEADER_COPY: usize = 2048;
-/// The most bytes that the user of a log may have written into its marks.
+/// The maximum length of the note in a mark, in bytes.
 pub const NOTE_MAX: usize = 64;
 /// Bytes of a segment header.
 pub(crate) const SEGMENT_HEADER: usize = 64;
@@ -44,8 +45,8 @@ pub(crate) const RECORD_HEADER_LENGTH: usize = 48;
 pub(crate) const ALIGNMENT: usize = 8;
 /// Bytes of a purge record.
 pub(crate) const PURGE_RECORD: u64 = RECORD_HEADER + 8;
-/// Bytes at the end of a segment that ordinary records leave free: one purge, so that space can be purged on a
-/// full disk, and the seal (or the mark, which is as long).
+/// Bytes at the end of a segment that data records leave free. They fit one purge record, so that a purge works on a
+/// full disk, and a seal or a mark without a note.
 pub(crate) const RESERVED: u64 = PURGE_RECORD + RECORD_HEADER;
 /// The format written here, and the only one known.
 pub(crate) const VERSION: u32 = 1;
@@ -54,7 +55,7 @@ const MAGIC: [u8; 8] = *b"CONCLAVE";
 const GENERATION_OFFSET: usize = 24;
 const DIGITS: usize = 20;
 
-/// What a record is for.
+/// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordKind {
     /// A record of a user of the log.
@@ -63,8 +64,8 @@ pub enum RecordKind {
     Seal,
     /// Segments older than the generation in the body (8 bytes) are no longer part of the log.
     Purge,
-    /// Not part of the chain: everything up to its sequence was durable. Its body, if any, is the last note of the
-    /// log's user. The next batch overwrites it.
+    /// Proves that all records up to its sequence were durable. Its body, if any, is the user's latest note. A mark is
+    /// not part of the chain, and the next batch overwrites it.
     Mark,
 }
 
@@ -85,22 +86,21 @@ impl RecordKind {
     }
 }
 
-/// What is wrong at a place of a segment.
+/// The kind of damage at an offset of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// No intact record header of this segment's generation stands here.
+    /// There is no intact record header of this segment's generation.
     NoRecord,
     /// The header is intact, its body is not.
     Body,
-    /// An intact record with another number than the one that is due.
+    /// An intact record has an unexpected sequence.
     OutOfOrder {
-        /// The number it has.
+        /// The record's sequence.
         found: u64,
     },
-    /// An intact record that was not written behind the one before it.
+    /// An intact record does not carry the checksum of the previous header.
     Unchained,
-    /// An intact header whose fields cannot be: a body beyond the end of the segment, a purge of what is not yet
-    /// written.
+    /// An intact header has impossible fields, such as a body beyond the segment's end or a purge of a future segment.
     Impossible,
     /// The segment's own header does not match its checksum.
     SegmentHeader,
@@ -116,9 +116,9 @@ pub enum Fault {
     },
     /// The segment does not continue the one before it.
     Unlinked,
-    /// The disk does not give back what stands there.
+    /// The disk cannot read a block.
     Lost {
-        /// Where that begins in the file, in bytes.
+        /// The offset of the first unreadable byte.
         from: u64,
     },
 }
@@ -145,32 +145,32 @@ impl fmt::Display for Fault {
 pub(crate) enum HeaderError {
     /// Another program's file.
     NotOurs,
-    /// Ours, in a format not known here.
+    /// The magic bytes match, but the format version is unknown.
     Version(u32),
-    /// Ours, and changed since it was written.
+    /// Magic bytes and version match, but the checksum does not.
     Checksum,
 }
 
-/// The head of a segment.
+/// The header of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// Number of the segment, from 1; the file is named by it.
     pub generation: u64,
     /// Length of the file in bytes.
     pub size: u64,
-    /// Sequence of the first record. The one before it is the last segment's seal, and everything before the seal was
+    /// Sequence of the first record. Its predecessor is the previous segment's seal. All records before that seal were
     /// durable when this header was written.
     pub first: u64,
     /// The oldest generation that was part of the log when this segment was started.
     pub oldest: u64,
-    /// Checksum of the last segment's seal; 0 in the first segment.
+    /// Checksum of the previous segment's seal; 0 in the first segment.
     pub previous: u32,
-    /// What the checksums of the records begin with.
+    /// The seed of the record checksums.
     pub salt: u32,
 }
 
 impl SegmentHeader {
-    /// Enough of a header to find records: generation and salt alone prove one.
+    /// A substitute for a lost header. Generation and salt are enough to recognise a record.
     pub(crate) fn for_search(generation: u64, size: u64, salt: u32) -> SegmentHeader {
         SegmentHeader { generation, size, first: 0, oldest: 0, previous: 0, salt }
     }
@@ -185,7 +185,7 @@ impl SegmentHeader {
         self.generation > 1 && self.oldest == self.generation
     }
 
-    /// Whether the numbers can be those of a log; the bound leaves room to count on from them.
+    /// Whether the fields are in range. The upper bound keeps later increments from overflowing.
     pub(crate) fn is_possible(&self) -> bool {
         let number = 1..=u64::MAX / 2;
         let oldest = 1..=self.generation;
@@ -243,14 +243,14 @@ impl SegmentHeader {
     }
 }
 
-/// The head of a record.
+/// The header of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
-    /// What it is for.
+    /// The record's type.
     pub kind: RecordKind,
-    /// Whose it is; 0 unless `kind` is `Data`.
+    /// The user's tag; 0 unless `kind` is `Data`.
     pub group: u32,
-    /// Its number.
+    /// The record's sequence number.
     pub sequence: u64,
     /// The highest sequence known durable when it was written.
     pub durable: u64,
@@ -281,11 +281,11 @@ impl RecordHeader {
         bytes
     }
 
-    /// The header at `offset` and its checksum, if an intact one of that generation stands there. (Whether its body
-    /// is intact, or even within the segment, is another question.)
+    /// Returns the header at `offset` and its checksum, if the header is intact and of this generation. Does not check
+    /// that the body is intact or within the segment.
     pub(crate) fn decode(segment: &[u8], offset: usize, generation: u64, salt: u32) -> Option<(RecordHeader, u32)> {
         let bytes = segment.get(offset..offset.checked_add(RECORD_HEADER_LENGTH)?)?;
-        // Cheap and nearly always decisive: the scan behind a torn tail asks at every eighth byte.
+        // This cheap test comes first, because the scan after a torn tail tries every eighth byte.
         if u64_at(bytes, GENERATION_OFFSET) != generation {
             return None;
         }
@@ -343,18 +343,18 @@ pub(crate) fn u64_at(bytes: &[u8], offset: usize) -> u64 {
     u64::from_le_bytes(bytes[offset..offset + 8].try_into().expect("eight bytes were taken"))
 }
 
-/// What a file of the folder is to the log, by its name.
+/// The role of a file in the log's folder, derived from its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FileKind {
     /// A live segment.
     Segment(u64),
     /// A segment of a damaged log. It is no part of the live log, and may hold the last copy of a record.
     Aside(u64),
-    /// A purged segment, waiting to be used again. Its content means nothing.
+    /// A purged or preallocated segment that waits for use. Its content is meaningless.
     Spare,
-    /// A segment that was being made.
+    /// A segment whose creation has not finished.
     Unfinished,
-    /// Not the log's.
+    /// A file that does not belong to the log.
     Other,
 }
 
@@ -397,7 +397,7 @@ pub(crate) fn spare_name(generation: u64) -> String {
     format!("{generation:0DIGITS$}.spare")
 }
 
-/// What a spare is named after that never was a segment: counted down from the last generation, which no log comes to.
+/// The generation in the name of a preallocated spare. It counts down from `u64::MAX`, which no log reaches.
 pub(crate) fn reserve_generation(number: u64) -> u64 {
     u64::MAX - number
 }

@@ -1,5 +1,5 @@
-//! Identity of a data folder: a small checked text file that names the ensemble and the member. It is written once, when the folder
-//! is first used, and compared at every start, so that a member never runs on another one's data.
+//! Identity of a data folder: a small checked text file that names the ensemble and the member. It is written once,
+//! when the folder is first used, and compared at every start, so that a member never runs on another one's data.
 //!
 //! ```text
 //! conclave member folder, format 1
@@ -9,9 +9,9 @@
 //! checksum 5f0c81aa
 //! ```
 //!
-//! The checksum (CRC-32C, hexadecimal) covers everything before its line. A file that differs from this form in any
-//! byte is damaged. It is written anew if what is left of it proves that the folder is the expected member's (all of the
-//! text, or its checksum), and refused otherwise. This room attaches no meaning to the numbers.
+//! The checksum (CRC-32C, hexadecimal) covers all lines before it. A file that differs from this form in any byte is
+//! damaged. A damaged file is rewritten if its whole text or its checksum still matches the expected member. Otherwise
+//! the folder is refused.
 
 use std::fmt;
 
@@ -19,8 +19,8 @@ use crate::disk::Disk;
 use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, segment_name};
 use crate::log::Log;
-use crate::record::{Sequence};
 use crate::options::LogOptions;
+use crate::record::Sequence;
 use crate::recovery::RecoveryReport;
 use crate::replace;
 use crate::sites::crash_site;
@@ -28,19 +28,19 @@ use crate::storage::Storage;
 
 /// The file's name.
 pub const FILE: &str = "identity";
-/// The format of a member's folder as a whole: this file, and what lies beside it.
+/// The format version of a member's whole folder, including this file.
 pub const FORMAT: u32 = 1;
 /// The most bytes a member's name may have.
 pub const NAME_MAX: usize = 255;
-/// The file is never longer than this.
+/// The maximum length of the file, in bytes.
 const FILE_MAX: u64 = 1024;
 
-/// Bytes of the last line: `checksum 5f0c81aa` and its end.
+/// Bytes of the last line: `checksum 5f0c81aa` and the newline.
 const CHECKSUM_LINE: usize = 18;
 
 const TITLE: &str = "conclave member folder, format ";
 
-/// Whose folder it is.
+/// The owner of a data folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The ensemble's name: 1 to [`NAME_MAX`] bytes, no control characters.
@@ -52,7 +52,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Whether it can be written down.
+    /// Checks that both names fit the file format.
     fn check(&self) -> Result<(), IdentityError> {
         let possible = |name: &str| (1..=NAME_MAX).contains(&name.len()) && !name.chars().any(char::is_control);
         match [&self.ensemble, &self.name].into_iter().find(|name| !possible(name)) {
@@ -68,26 +68,26 @@ impl fmt::Display for Identity {
     }
 }
 
-/// How the folder was found.
+/// The outcome of a successful identity check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdentityFound {
-    /// It was empty, and is now this member's.
+    /// The folder was empty, and now belongs to this member.
     Claimed,
-    /// It was this member's already.
+    /// The folder already belonged to this member.
     Known,
-    /// It was this member's already, and the file that says so was damaged and is written anew.
+    /// The folder already belonged to this member. Its damaged identity file was rewritten.
     Repaired,
 }
 
-/// Why a folder is not to be used.
+/// The reason why a member must not use a folder.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum IdentityError {
     /// Another member's folder.
     #[error("data folder mismatch: it belongs to {found}, this member is {expected}. Check `data` and `member`")]
     Mismatch {
-        /// Whose it is.
+        /// The folder's owner.
         found: Identity,
-        /// Who opened it.
+        /// The member that tried to open the folder.
         expected: Identity,
     },
     /// There is no identity, but there are files.
@@ -96,13 +96,13 @@ pub enum IdentityError {
         /// The first of the files, by name.
         file: String,
     },
-    /// The identity is not what was written.
+    /// The identity file is corrupt.
     #[error(
         "corrupt `{FILE}` file: {reason}. Nothing was changed. Restore the file from a copy, or remove the member and add it \
          again with an empty data folder. Restore a single member from a backup"
     )]
     Damaged {
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// The folder was made by a program of another version.
@@ -136,7 +136,7 @@ pub fn open_identity<S: Storage>(storage: &mut S, expected: &Identity) -> Result
     Ok(IdentityFound::Claimed)
 }
 
-/// Whether the folder is the expected member's; nothing if it is nobody's. A damaged file is mended if that is proven.
+/// Checks the identity file, and repairs it if it is provably the expected one. Returns `None` if there is no file.
 fn recognise<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<IdentityFound>, IdentityError> {
     let Some(bytes) = replace::read(storage, FILE, FILE_MAX)? else { return Ok(None) };
     match decode(&bytes) {
@@ -150,27 +150,27 @@ fn recognise<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<
     }
 }
 
-/// Whether a damaged file can only have been the expected one: its text is whole, or its checksum is, at its place.
+/// Whether a damaged file still has the expected text, or the expected length and checksum line.
 fn is_proven(bytes: &[u8], expected: &Identity) -> bool {
     let whole = encode(expected);
     let (text, checksum) = whole.as_bytes().split_at(whole.len() - CHECKSUM_LINE);
     bytes.starts_with(text) || (bytes.len() == whole.len() && bytes.ends_with(checksum))
 }
 
-/// Opens a member's log in the member's own folder: identity and log in one, checked against each other.
+/// Checks the folder's identity, and opens its log.
 ///
-/// A folder that has an identity must have a log ([`OpenError::Lost`] if not): a member whose log was lost must not
-/// start anew under its old name, with its votes forgotten. Therefore the first start makes the log before it claims
-/// the folder, and a folder with a log that nothing was ever written to can still be claimed.
+/// A folder with an identity must have a log, or the result is [`OpenError::Lost`]. A member that lost its log has
+/// forgotten its votes, and must not start again under its old identity. So the first start creates the log before the
+/// identity file, and a folder with an unused log can still be claimed.
 ///
 /// # Errors
-/// [`IdentityError`] says what is wrong; the storage comes back if nothing in it was changed.
+/// See [`IdentityError`]. The error returns the storage if the log is unchanged.
 pub fn open_log<S: Storage>(
     mut storage: S,
     expected: &Identity,
     mut options: LogOptions,
 ) -> Result<(Log<S>, RecoveryReport), LogRefused<S>> {
-    let found = match whose(&mut storage, expected) {
+    let found = match check_owner(&mut storage, expected) {
         Ok(found) => found,
         Err(error) => return Err(LogRefused { error, storage: Some(storage) }),
     };
@@ -190,14 +190,14 @@ pub fn open_log<S: Storage>(
 /// A member's log that was not opened.
 #[derive(Debug)]
 pub struct LogRefused<S> {
-    /// Why.
+    /// The reason.
     pub error: IdentityError,
     /// The storage, if nothing in it was changed.
     pub storage: Option<S>,
 }
 
-/// Whether the folder is the expected member's; nothing if it can become so.
-fn whose<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<IdentityFound>, IdentityError> {
+/// Checks that the folder belongs to the expected member. Returns `None` if it has no owner and only files of a log.
+fn check_owner<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<IdentityFound>, IdentityError> {
     expected.check()?;
     let found = recognise(storage, expected)?;
     if found.is_none() {
@@ -206,7 +206,7 @@ fn whose<S: Storage>(storage: &mut S, expected: &Identity) -> Result<Option<Iden
     Ok(found)
 }
 
-/// Makes the folder of a log to which nothing was ever written the member's.
+/// Writes the identity file. Fails if a record was ever appended to the log.
 fn claim<S: Storage>(log: &mut Log<S>, expected: &Identity) -> Result<(), IdentityError> {
     if log.status().last > Sequence(0) {
         return Err(IdentityError::Unclaimed { file: segment_name(log.status().generation) });
@@ -215,7 +215,7 @@ fn claim<S: Storage>(log: &mut Log<S>, expected: &Identity) -> Result<(), Identi
     Ok(replace::replace(&mut log.disk.storage, FILE, encode(expected).as_bytes())?)
 }
 
-/// Gives the folder of a member to whose log nothing was ever written to the same member under another number.
+/// Changes the member number in the identity of a folder whose log is still unused.
 ///
 /// # Errors
 /// The folder is not this member's, or something was written to its log. Nothing was changed then.
@@ -229,20 +229,20 @@ pub fn renumber<S: Storage>(
     claim(&mut log, &Identity { member, ..present.clone() })
 }
 
-/// Whose folder it is, if it is anybody's.
+/// Reads the folder's identity. Returns `None` if there is no identity file.
 pub fn read_identity<S: Storage>(storage: &mut S) -> Result<Option<Identity>, IdentityError> {
     replace::read(storage, FILE, FILE_MAX)?.map(|bytes| decode(&bytes)).transpose()
 }
 
-/// What the identity is called while it is being written.
+/// The temporary name of the identity file while it is written.
 fn unfinished() -> String {
     format!("{FILE}{}", replace::SUFFIX)
 }
 
-/// Refuses a folder with anything in it that is nobody's business to be there, except what is allowed.
+/// Fails if the folder has any file besides the `allowed` ones and an unfinished identity file.
 fn check_empty<S: Storage>(storage: &mut S, allowed: impl Fn(&str) -> bool) -> Result<(), IdentityError> {
     let names = Disk { storage }.list()?;
-    // The root of a file system has a folder of its own.
+    // The root of a file system has `lost+found`.
     let harmless = |name: &str| name == unfinished() || name == "lost+found/" || allowed(name);
     match names.into_iter().find(|name| !harmless(name)) {
         Some(file) => Err(IdentityError::Unclaimed { file }),
@@ -272,6 +272,6 @@ fn decode(bytes: &[u8]) -> Result<Identity, IdentityError> {
     let ensemble = field("ensemble ")?.to_owned();
     let member = field("member ")?.parse().map_err(|_| damaged("invalid member ID"))?;
     let identity = Identity { ensemble, member, name: field("name ")?.to_owned() };
-    // There is one way to write an identity down, and it includes the checksum.
+    // The encoding is canonical and includes the checksum, so this comparison checks every byte.
     if encode(&identity).as_bytes() == bytes { Ok(identity) } else { Err(damaged("checksum mismatch")) }
 }

@@ -1,9 +1,10 @@
-//! Looking at a log without touching it: every segment, every record, every problem, with places, and what opening
-//! it would answer. For tools that dump or verify a log, that of a running, stopped or broken member alike. It
-//! repairs nothing.
+//! Read-only inspection of a log, for tools that dump or verify it. Reports every segment, record and problem with its
+//! offset, and whether the log would open.
 //!
-//! The log of a running member may be caught in the middle of a write; its tail then looks torn. What it begins or gives
-//! back meanwhile is no damage. One record is in memory at a time.
+//! The member may be running. A write in progress then looks like a torn tail. Segments that are created or purged
+//! during the inspection do not count as damage. One record is in memory at a time.
+//!
+//! The [crate's head](crate) defines the terms generation, chain, seal, mark and spare.
 
 use crate::disk::Disk;
 use crate::error::{OpenError, StorageError};
@@ -15,7 +16,7 @@ use crate::tail::{Outline, SegmentScan, verdict};
 use crate::walk::{Cursor, Evidence, Stop, purged_before};
 use crate::window::{Content, Window};
 
-/// Something that was found, in the order of the files and of the places in them.
+/// An item that the inspection found. Segments and their records are reported in log order.
 #[derive(Clone, Copy, Debug)]
 pub enum Finding<'a> {
     /// A segment begins.
@@ -25,7 +26,7 @@ pub enum Finding<'a> {
         /// Its header.
         header: &'a SegmentHeader,
     },
-    /// A record of the chain; the log's own ones too.
+    /// A record of the chain, including seals and purges.
     Record {
         /// The segment's file.
         file: &'a str,
@@ -42,14 +43,14 @@ pub enum Finding<'a> {
     End {
         /// The segment's file.
         file: &'a str,
-        /// How, where, and what stands behind.
+        /// The details.
         end: &'a End,
     },
     /// A file with the name of a segment that cannot be read as one.
     Unreadable {
         /// The file.
         file: &'a str,
-        /// Why.
+        /// The reason.
         problem: Problem,
     },
     /// A file of the log that is no live segment: a spare, or one that was being made.
@@ -72,22 +73,22 @@ pub enum Finding<'a> {
 /// How the chain of a segment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// Where, in bytes.
+    /// The byte offset after the last record.
     pub offset: u64,
-    /// The sequence that would be due there.
+    /// The sequence expected at that offset.
     pub next: Sequence,
-    /// What is there.
+    /// The reason why the chain ends.
     pub what: EndKind,
-    /// Records with intact headers of this segment behind the end; none is looked for behind a seal.
+    /// The number of intact record headers after the end. The space after a seal is not searched.
     pub records_behind: usize,
-    /// The highest sequence that anything behind the end says was durable.
+    /// The highest sequence that a header after the end proves durable.
     pub durable_behind: Sequence,
 }
 
-/// What stands at the end of a chain.
+/// The reason why a chain ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EndKind {
-    /// A seal: the next segment goes on.
+    /// A seal: the log continues in the next segment.
     Sealed,
     /// A mark: nothing that was acknowledged is missing here.
     Marked,
@@ -95,7 +96,7 @@ pub enum EndKind {
     Broken(Fault),
 }
 
-/// What is wrong with a file as a whole.
+/// The reason why a whole file cannot be read as a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
     /// It was not written by this program.
@@ -107,69 +108,70 @@ pub enum Problem {
         /// The version known here.
         known: u32,
     },
-    /// Its header is not what was written.
+    /// Its header is corrupt.
     Header(Fault),
 }
 
-/// The whole.
+/// The totals of an inspection.
 #[derive(Clone, Debug)]
 pub struct Summary {
     /// Segments that could be read.
     pub segments: usize,
-    /// Records in their chains, the log's own not counted.
+    /// Data records in those segments.
     pub records: usize,
-    /// Bytes of the contents of these.
+    /// Total bytes of their bodies.
     pub bytes: u64,
-    /// What opening the log would answer: nothing (it would open, its tail possibly cut), or the refusal.
+    /// The error that opening the log would return. `None` if it would open, possibly after truncating a torn tail.
     pub refusal: Option<OpenError>,
 }
 
-/// Goes through all files of the folder and tells what it finds. Fails only if the storage does.
-pub fn inspect<S: Storage>(storage: &mut S, mut tell: impl FnMut(Finding<'_>)) -> Result<Summary, StorageError> {
+/// Reads all files of the folder, and passes each finding to `report`. Fails only if the storage fails.
+pub fn inspect<S: Storage>(storage: &mut S, mut report: impl FnMut(Finding<'_>)) -> Result<Summary, StorageError> {
     let mut disk = Disk { storage };
     let mut names = disk.list()?;
     for name in &names {
         match FileKind::of(name) {
             FileKind::Segment(_) => {}
-            FileKind::Spare | FileKind::Unfinished => tell(Finding::Spare { file: name }),
-            FileKind::Aside(_) => tell(Finding::Aside { file: name }),
-            FileKind::Other => tell(Finding::Other { file: name }),
+            FileKind::Spare | FileKind::Unfinished => report(Finding::Spare { file: name }),
+            FileKind::Aside(_) => report(Finding::Aside { file: name }),
+            FileKind::Other => report(Finding::Other { file: name }),
         }
     }
     let durable = crate::clean_stop::durable(&mut disk.storage, &names);
     let mut summary = Summary { segments: 0, records: 0, bytes: 0, refusal: None };
-    // Everything before the generation `purged` was given back while it was looked at.
-    let mut surveys = Vec::new();
+    // The running member has purged all generations before `purged` during this inspection.
+    let mut scans = Vec::new();
     let mut purged = 0;
-    while surveys.is_empty() && names.iter().any(|name| generation_of(name).is_some_and(|live| live >= purged)) {
+    while scans.is_empty() && names.iter().any(|name| generation_of(name).is_some_and(|live| live >= purged)) {
         for generation in names.iter().filter_map(|name| generation_of(name)) {
-            match survey(&mut disk, generation, &mut summary, &mut tell)? {
-                Some(survey) => surveys.push(survey),
-                None => (surveys, purged) = (Vec::new(), generation + 1),
+            match scan_segment(&mut disk, generation, &mut summary, &mut report)? {
+                Some(scan) => scans.push(scan),
+                None => (scans, purged) = (Vec::new(), generation + 1),
             }
         }
         names = disk.list()?;
     }
-    leave_out_growth(&mut disk, &names, &mut surveys)?;
+    ignore_growth(&mut disk, &names, &mut scans)?;
     if summary.refusal.is_none() {
-        let empty = surveys.is_empty().then_some(OpenError::Lost);
-        summary.refusal = empty.or(verdict(&surveys.iter().collect::<Vec<_>>(), purged, durable).err());
+        let empty = scans.is_empty().then_some(OpenError::Lost);
+        summary.refusal = empty.or(verdict(&scans.iter().collect::<Vec<_>>(), purged, durable).err());
     }
     Ok(summary)
 }
 
-/// Reads one segment. `None` if it was given back meanwhile: it loses its name before it is used again.
-fn survey<S: Storage>(
+/// Reads one segment. Returns `None` if it was purged meanwhile. The listing shows that, because a segment is renamed
+/// before its reuse.
+fn scan_segment<S: Storage>(
     disk: &mut Disk<S>,
     generation: u64,
     summary: &mut Summary,
-    tell: &mut impl FnMut(Finding<'_>),
+    report: &mut impl FnMut(Finding<'_>),
 ) -> Result<Option<SegmentScan>, StorageError> {
     let name = segment_name(generation);
     let read = disk.open(name.clone()).and_then(|file| match load_head(disk, &file, generation)? {
         Ok(head) => {
             let mut window = Window::new(disk, &file, head.header.size);
-            tell_segment(&name, &mut window, head.header, summary, tell).map(Ok)
+            report_segment(&name, &mut window, head.header, summary, report).map(Ok)
         }
         Err(reason) => Ok(Err(reason)),
     });
@@ -178,21 +180,22 @@ fn survey<S: Storage>(
     }
     let outline = read?.map_err(|reason| {
         let (problem, fault) = explain(&name, reason, summary);
-        tell(Finding::Unreadable { file: &name, problem });
+        report(Finding::Unreadable { file: &name, problem });
         fault
     });
     Ok(Some(SegmentScan { file: name, generation, outline }))
 }
 
-/// Lets the log end where it ended when it was read, if it has gone on from there since. `names` were listed after the reading.
-fn leave_out_growth<S: Storage>(
+/// Ignores records that were appended during the inspection, which would look like proof of damage. `names` is a
+/// listing from after the scans.
+fn ignore_growth<S: Storage>(
     disk: &mut Disk<S>,
     names: &[String],
-    surveys: &mut Vec<SegmentScan>,
+    scans: &mut Vec<SegmentScan>,
 ) -> Result<(), StorageError> {
-    let is_open = |survey: &SegmentScan| survey.outline.is_ok_and(|outline| outline.stop != Stop::Sealed);
-    let Some(end) = surveys.iter().position(is_open).or(surveys.len().checked_sub(1)) else { return Ok(()) };
-    let SegmentScan { file: name, generation, outline: Ok(outline) } = &mut surveys[end] else { return Ok(()) };
+    let is_open = |scan: &SegmentScan| scan.outline.is_ok_and(|outline| outline.stop != Stop::Sealed);
+    let Some(end) = scans.iter().position(is_open).or(scans.len().checked_sub(1)) else { return Ok(()) };
+    let SegmentScan { file: name, generation, outline: Ok(outline) } = &mut scans[end] else { return Ok(()) };
     let has_grown = if outline.stop == Stop::Sealed {
         names.contains(&segment_name(*generation + 1)) || !names.contains(name)
     } else {
@@ -205,19 +208,19 @@ fn leave_out_growth<S: Storage>(
     if has_grown {
         outline.stop = Stop::Marked;
         outline.evidence = Evidence::default();
-        surveys.truncate(end + 1);
+        scans.truncate(end + 1);
     }
     Ok(())
 }
 
-fn tell_segment(
+fn report_segment(
     file: &str,
     content: &mut dyn Content,
     header: SegmentHeader,
     summary: &mut Summary,
-    tell: &mut impl FnMut(Finding<'_>),
+    report: &mut impl FnMut(Finding<'_>),
 ) -> Result<Outline, StorageError> {
-    tell(Finding::Segment { file, header: &header });
+    report(Finding::Segment { file, header: &header });
     summary.segments += 1;
     let outline = Outline::read(content, header, &mut |link| {
         if link.header.kind == RecordKind::Data {
@@ -226,7 +229,7 @@ fn tell_segment(
         }
         let offset = link.offset as u64;
         let purged_before = purged_before(link);
-        tell(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
+        report(Finding::Record { file, offset, header: &link.header, body: link.body, purged_before });
     })?;
     let end = End {
         offset: outline.position as u64,
@@ -239,11 +242,12 @@ fn tell_segment(
         records_behind: outline.evidence.records,
         durable_behind: Sequence(outline.evidence.durable),
     };
-    tell(Finding::End { file, end: &end });
+    report(Finding::End { file, end: &end });
     Ok(outline)
 }
 
-/// The problem for people, the fault for the verdict, and the refusal if opening would come no further than here.
+/// Converts `reason` into the problem to report and the fault for the tail check. A foreign file or an unknown version
+/// also sets the summary's refusal.
 fn explain(file: &str, reason: Unreadable, summary: &mut Summary) -> (Problem, Fault) {
     let (problem, refusal) = match reason {
         Unreadable::Fault(fault) => return (Problem::Header(fault), fault),

@@ -1,58 +1,67 @@
-//! The write-ahead log of one node: opaque records of numbered groups, in one order, on disk.
+//! The write-ahead log of one member: a durable sequence of opaque records.
 //!
-//! It knows nothing of consensus, of the meaning of a record, of threads or of time. What it promises:
+//! # The problem
 //!
-//! - **Acknowledged is durable.** [`Log::append`] returns after one vectored write and one data sync. What it
-//!   acknowledged is found again by [`Log::open`], in order, or `open` fails and names the file and the offset.
-//! - **Nothing is invented.** Space is recycled, writes are torn and reordered by crashes; none of that is ever read
-//!   as a record. Whatever recovery cuts off is erased before the log opens, so it cannot come back later.
-//! - **The first failure is final.** After a failed write or sync nobody knows what the disk holds; every later call
+//! Raft is safe only if a member keeps every vote and entry that it has acknowledged. But a crash tears and reorders
+//! unsynced writes, a disk corrupts synced ones, and a reused file still holds old records. After a restart, the log
+//! must distinguish these cases from the bytes alone.
+//!
+//! # The rules
+//!
+//! - **An acknowledged record is durable.** [`Log::append`] returns after one vectored write and one data sync.
+//!   [`Log::open`] finds all acknowledged records in order, or fails with the file and the offset of the damage.
+//! - **No record is invented.** Stale and torn bytes are never read as a record. Recovery erases a truncated tail
+//!   before the log opens, so those records cannot reappear.
+//! - **The first failure is final.** After a failed write or sync, the disk's content is unknown. Every later call
 //!   returns that first error.
-//! - **A full disk is no failure.** Space is reserved with each segment when it is made, so a write never finds the disk
-//!   full; making a segment may, and then the log goes on in those of its reserve ([`LogOptions::reserve`],
-//!   [`Log::shortage`]). Only when that is used up does it take nothing more, until there is room
-//!   ([`AppendError::Full`]).
+//! - **A full disk is not such a failure.** Segments are preallocated, so only creating one can find the disk full. The
+//!   log then uses its [reserve](LogOptions::reserve) and reports a [shortage](Log::shortage). Once the reserve is used
+//!   up, appends return [`AppendError::Full`] until there is space.
 //!
-//! # How it lies on disk
+//! # Terms
 //!
-//! A log is a folder of *segments* of one size, named by their *generation* (1, 2, 3, …): the live ones are always
-//! contiguous. A segment begins with a block of 4 KiB holding its header; records follow, each with a header of 48
-//! bytes, padded to 8. `format.rs` has the exact layout. Four things make a record believable:
+//! | term | meaning |
+//! |---|---|
+//! | segment | A file of fixed size: a header block of 4 KiB, then records. `format.rs` has the layout. |
+//! | generation | The number of a segment, from 1. The live segments have contiguous generations. |
+//! | sequence | The number of a record, from 1. It is not a Raft index. |
+//! | chain | The records of a segment, each with the checksum of the previous header. |
+//! | roll, seal | A roll starts the next segment, and ends the old one with a seal record. |
+//! | purge, spare | A purge drops the oldest segments. Their files are kept for reuse, as spares. |
+//! | mark | A header after the last record, written after each sync. It proves that the sync returned. |
+//! | note | A few bytes of the user in the mark. They can survive the loss of the last records. |
+//! | salt | A secret random seed of the record checksums. |
 //!
-//! 1. a checksum of its header and one of its body, both begun with the log's own salt, so that bytes which a client
-//!    stores can never pass for a record;
-//! 2. the segment's generation, so that what a recycled segment held before is not read as live;
-//! 3. its sequence number and the checksum of the record before it, so that a lost or misdirected write shows as a
-//!    gap, and not as a shorter log;
-//! 4. the highest sequence that was durable when it was written: evidence, kept in later records, that an earlier one
-//!    had been acknowledged.
+//! Each record header carries four safeguards:
 //!
-//! A full segment ends with a *seal*; a segment that has a live successor must be sealed. After each sync a *mark*
-//! (a header without a body) is written behind the records, without a sync of its own; the next batch overwrites it.
+//! 1. Salted checksums of header and body, so that a client's value cannot pass for a record.
+//! 2. The generation, so that the old records in a reused file are ignored.
+//! 3. The sequence and the previous checksum, so that a lost or misdirected write breaks the chain.
+//! 4. The highest sequence that was durable at the time, so that later records prove earlier ones acknowledged.
 //!
-//! # The rule of the tail
+//! # Example
 //!
-//! Recovery follows the chain until it breaks, at the place where record `n` should stand, and then looks at
-//! everything behind that place.
+//! The user appends the batch 1, 2 and then the batch 3, 4. The second batch overwrites the mark of the first.
 //!
-//! - If anything intact there (a record, a mark, the header of a later segment) says that `n` or a later record was
-//!   durable, then `n` was acknowledged and is gone: [`OpenError::Damaged`]. The log is not shortened.
-//! - Otherwise `n` belonged to a batch whose sync had not returned, as far as anybody can tell: the tail is cut there.
+//! ```text
+//! after the first sync:   [1 durable=0] [2 durable=0] [mark durable=2]
+//! after the second sync:  [1 durable=0] [2 durable=0] [3 durable=2] [4 durable=2] [mark durable=4]
+//! ```
 //!
-//! So damage to the *last* batch is told from a torn write exactly if the mark behind it survived. The mark is in the
-//! page cache at once (it survives the death of the process) and reaches the disk with the system's own write-back or
-//! with the next batch; in between, a power loss together with damage to the last batch is taken for a torn tail.
-//! So is a lost block that holds the mark and the last records, unless [`Log::stop`] has noted these records.
+//! Suppose that record 3 fails its checksum at the next start. If the mark is there, record 3 was acknowledged, and
+//! opening fails with [`OpenError::Damaged`]. Without the mark, the batch counts as torn, and the log is truncated
+//! after record 2. `tail.rs` has the full rule and its limits.
 //!
 //! # Caveats
 //!
-//! - A batch is not atomic: after a crash a prefix of an unacknowledged batch may be there.
-//! - Every reader holds one record in memory at a time.
-//! - Space is reserved when a segment is made, so that appending cannot find the disk full. Where the file system
-//!   copies on write it can all the same, and then that is a failure like any other.
-//! - Damage is found and refused here, not repaired: that needs peers, which this crate does not know. What
-//!   is known of a damaged log, and how a new one replaces it, stands in [`salvage`](mod@salvage). Its files stay: see [`aside`].
-//! - A segment header has a copy and is written anew from it; [`RecoveryReport::mended`] says so.
+//! - A batch is not atomic: a crash may keep a prefix of an unacknowledged batch.
+//! - Streaming readers hold one whole record in memory at a time.
+//! - On a copy-on-write file system, a write can find the disk full despite preallocation. That failure is final.
+//! - This crate detects damaged records, but repairing them needs peers. A [`salvage`](mod@salvage) reads the intact
+//!   records and starts a new log. The old files are set [`aside`].
+//! - A damaged segment header is rewritten from its copy, and reported in [`RecoveryReport::mended`].
+//!
+//! This crate must not depend on Raft, the meaning of a record, threads or time.
 
 pub mod aside;
 mod batch;
@@ -92,9 +101,9 @@ pub use folder::{Folder, FolderError};
 pub use format::{Fault, NOTE_MAX, RecordHeader, RecordKind, SegmentHeader, generation_of};
 pub use identity::open_identity;
 pub use log::{Log, LogStatus};
-pub use record::{Record, Sequence};
 pub use options::LogOptions;
 pub use reading::{Place, read_records};
+pub use record::{Record, Sequence};
 pub use recovery::{Cut, NotOpened, Opened, RecoveryReport, verify};
 pub use salvage::{Salvage, salvage};
 pub use sites::crash_site;

@@ -1,15 +1,17 @@
-//! A segment file, checked as far as its own header goes. Shared by recovery and the inspector.
+//! Reads and validates the header of a segment file, for all readers of the log.
+//!
+//! The [crate's head](crate) defines the terms generation and salt.
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
 use crate::format::{Fault, HEADER_BLOCK, HEADER_COPY, HeaderError, SEGMENT_HEADER, SegmentHeader, salt_of};
 use crate::options::LogOptions;
 use crate::storage::Storage;
-use crate::unreadable::read_what_is_there;
+use crate::unreadable::read_around_bad_blocks;
 use crate::walk::{intact, record_at};
 use crate::window::Window;
 
-/// Why the content of a segment file cannot be looked at.
+/// The reason why a segment file has no usable header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unreadable {
     NotOurs,
@@ -52,8 +54,8 @@ pub(crate) fn load_header<S: Storage>(
     Ok(Err(first_problem.unwrap_or(Unreadable::Fault(Fault::Length { found: length }))))
 }
 
-/// The same, if the disk may have lost the block in which both stand.
-pub(crate) fn load_header_if_there<S: Storage>(
+/// Like [`load_header`], but reports an unreadable header block as [`Fault::Lost`] instead of a storage error.
+pub(crate) fn load_header_if_readable<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,
     generation: u64,
@@ -61,14 +63,15 @@ pub(crate) fn load_header_if_there<S: Storage>(
 ) -> Result<Result<Head, Unreadable>, StorageError> {
     load_header(disk, file, generation, length).or_else(|_| {
         let mut block = vec![0; usize::try_from(length.min(HEADER_BLOCK)).expect("at most a block")];
-        match read_what_is_there(disk, file, 0, &mut block)?.from(0) {
+        match read_around_bad_blocks(disk, file, 0, &mut block)?.from(0) {
             Some(0) => Ok(Err(Unreadable::Fault(Fault::Lost { from: 0 }))),
             _ => load_header(disk, file, generation, length),
         }
     })
 }
 
-/// The salt of a segment that has lost its header, if its first record is intact: the checksum of that record's body confirms it.
+/// The salt of a segment that has lost its header, if its first record is intact: the checksum of that record's body
+/// confirms it.
 pub(crate) fn salt_of_first_record<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,
@@ -94,7 +97,7 @@ pub(crate) fn load_head<S: Storage>(
     generation: u64,
 ) -> Result<Result<Head, Unreadable>, StorageError> {
     let length = disk.length(file)?;
-    let head = match load_header_if_there(disk, file, generation, length)? {
+    let head = match load_header_if_readable(disk, file, generation, length)? {
         Ok(head) => head,
         Err(problem) => return Ok(Err(problem)),
     };

@@ -1,6 +1,7 @@
-//! The log while it runs: append, roll, purge. How it is opened stands in `recovery.rs`.
+//! The open log: appends records, rolls to a new segment, and purges old ones. `recovery.rs` opens it, and the [crate's
+//! head](crate) defines the terms.
 //!
-//! Order of steps is all that protects it; each sequence below is safe to interrupt between any two steps.
+//! Crash safety rests on the order of the steps: a crash between any two of them leaves a log that opens.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, IoSlice};
@@ -15,18 +16,18 @@ use crate::format::{
 };
 use crate::options::LogOptions;
 use crate::record::Sequence;
-use crate::segment::{Active, Sealed, make_segment, make_spare, unmade_for_space};
+use crate::segment::{Active, Sealed, failed_for_lack_of_space, make_segment, make_spare};
 use crate::sites::crash_site;
 use crate::storage::Storage;
 
 /// How far ahead of the records a new segment is filled with zeros, in bytes: short enough to pass unnoticed in a
 /// sync, long enough to be rare.
 const WRITE_AHEAD: u64 = 1 << 20;
-/// What a system keeps of a file, it keeps in pages of this many bytes.
+/// The size of a page of the page cache, in bytes.
 const PAGE: usize = 4 << 10;
 static ZEROS: [u8; 2 * PAGE] = [0; 2 * PAGE];
 
-/// What the log holds, for people and metrics.
+/// The size and the health of the log, for status reports and metrics.
 #[derive(Clone, Debug)]
 pub struct LogStatus {
     /// Sequence of the oldest record that is still held (or will be, if the log is empty).
@@ -41,12 +42,11 @@ pub struct LogStatus {
     pub segment_size: u64,
     /// How many segments are live.
     pub segments: usize,
-    /// Bytes from the beginning of the oldest live segment to the end of the log: what a restart reads, and what grows
-    /// until something is purged.
+    /// Bytes from the start of the oldest live segment to the end of the log. A restart reads all of them.
     pub bytes: u64,
     /// How many purged segments wait to be used again.
     pub spares: usize,
-    /// There was no room for another segment; set until the reserve is whole again and there is room for more.
+    /// Set when the disk has no space for a segment. Cleared when the reserve is complete and one more segment fits.
     pub shortage: Option<Shortage>,
     /// The failure that ended the log, if any.
     pub failure: Option<StorageError>,
@@ -66,48 +66,48 @@ pub struct Log<S: Storage> {
     pub(crate) active: Active<S::File>,
     /// Names of segments that hold nothing and have the size in `options`. The last one is used first.
     pub(crate) spares: Vec<String>,
-    /// What stood against the newest segment that was to be made, until the reserve is whole and there is room for more.
-    pub(crate) short: Option<StorageError>,
+    /// The latest disk-full error from creating a segment, while the shortage lasts.
+    pub(crate) disk_full: Option<StorageError>,
     /// The next sequence to give out.
     pub(crate) next: u64,
-    /// What the user said of the newest batch, for the marks.
+    /// The user's latest note, which goes into each mark.
     pub(crate) note: Vec<u8>,
-    /// Empty memory for the next batch to be encoded in.
+    /// An empty buffer that is reused to encode each batch.
     pub(crate) buffer: Vec<u8>,
     pub(crate) failure: Option<StorageError>,
 }
 
 impl<S: Storage> Log<S> {
-    /// Appends a batch and returns when it is durable: the sequence of its last record (of the last record of all, if
-    /// the batch is empty). The others have the numbers before it.
+    /// Appends a batch, and returns the sequence of its last record once it is durable. An empty batch returns the
+    /// log's last sequence.
     ///
-    /// One vectored write and one sync; two small writes more where a segment is full. A batch that does not fit in
-    /// what is left of the segment goes to the next; only one that is longer than a segment is written in pieces.
+    /// Costs one vectored write and one sync, plus two small writes for a roll. A batch that does not fit in the active
+    /// segment goes to the next one. Only a batch longer than a segment is split.
     pub fn append(&mut self, batch: &[Append<'_>]) -> Result<Sequence, AppendError> {
         let note = self.note.clone();
         self.append_noted(batch, &note)
     }
 
-    /// As [`append`](Log::append), with a note of at most [`NOTE_MAX`](crate::NOTE_MAX) bytes that goes into the mark
-    /// behind the batch. If the batch is damaged later, [`salvage`](crate::salvage) may find the note: what the user
-    /// must know of records that it will never read again.
+    /// Like [`append`](Log::append), and puts a note of at most [`NOTE_MAX`](crate::NOTE_MAX) bytes into the mark after
+    /// the batch. If the batch is damaged later, a [salvage](mod@crate::salvage) may still find the note. So the note
+    /// should summarise the facts that the user must not forget.
     ///
     /// # Panics
     /// The note is too long.
     pub fn append_noted(&mut self, batch: &[Append<'_>], note: &[u8]) -> Result<Sequence, AppendError> {
         assert!(note.len() <= NOTE_MAX, "a note of {} bytes, the limit is {NOTE_MAX}", note.len());
-        self.alive()?;
+        self.check_not_failed()?;
         self.check_lengths(batch)?;
         let mut rest = batch;
         while let Some(first) = rest.first() {
             let total: u64 = rest.iter().map(|record| record_size(record.length())).sum();
             let empty = self.active.position == HEADER_BLOCK;
             if record_size(first.length()) > self.room() || (total > self.room() && !empty) {
-                self.roll().map_err(|error| after(error, batch.len() - rest.len()))?;
+                self.roll().map_err(|error| with_appended(error, batch.len() - rest.len()))?;
             }
             let (piece, others) = rest.split_at(self.fitting(rest));
             if others.is_empty() {
-                // Not before: a mark in the middle of the batch must not speak of all of it.
+                // The note describes the whole batch, so only the mark after the last piece may carry it.
                 self.note = note.to_vec();
             }
             self.put(RecordKind::Data, piece)?;
@@ -116,13 +116,13 @@ impl<S: Storage> Log<S> {
         Ok(self.last())
     }
 
-    /// Gives back the segments all of whose records are below `before`, for reuse. Records below `before` in the
-    /// oldest segment that stays are found again by the next open. Durable when it returns.
+    /// Durably drops the sealed segments whose records are all below `before`. The oldest remaining segment may still
+    /// hold such records, and the next open returns them.
     ///
-    /// Order: a purge record is made durable; then the files are renamed (or removed), then the folder is synced.
-    /// Open finishes what a crash interrupts.
+    /// The steps are: sync a purge record, rename or remove the files, and sync the folder. After a crash, recovery
+    /// finishes them.
     pub fn purge(&mut self, before: Sequence) -> Result<(), AppendError> {
-        self.alive()?;
+        self.check_not_failed()?;
         let count = self.purgeable(before);
         if count == 0 {
             return Ok(());
@@ -137,44 +137,44 @@ impl<S: Storage> Log<S> {
         crash_site("log.release.after-record");
         let purged: Vec<Sealed> = self.sealed.drain(..count).collect();
         let result = self.recycle(&purged);
-        self.note(result).map_err(AppendError::Failed)
+        self.record_failure(result).map_err(AppendError::Failed)
     }
 
-    /// How many segments a [`purge`](Log::purge) would give back.
+    /// The number of segments that a [`purge`](Log::purge) would drop.
     pub fn purgeable(&self, before: Sequence) -> usize {
         let next_first = |position: usize| self.sealed.get(position + 1).map_or(self.active.header.first, |s| s.first);
         (0..self.sealed.len()).take_while(|&position| next_first(position) <= before.0).count()
     }
 
-    /// Makes the end of the log recognisable as such (see the crate's rule of the tail) and returns the storage.
+    /// Syncs the last mark, so that recovery can recognise the end of the log. Returns the storage.
     pub fn close(mut self) -> Result<S, AppendError> {
-        self.alive()?;
+        self.check_not_failed()?;
         crash_site("log.close.before-sync");
         self.disk.sync(&self.active.file)?;
         crash_site("log.close.after-sync");
         Ok(self.disk.storage)
     }
 
-    /// The note of the newest mark. It is empty if a crash has taken the mark.
+    /// The note of the newest mark. It is empty if the mark was lost in a crash.
     pub fn last_note(&self) -> &[u8] {
         &self.note
     }
 
-    /// Replaces that note, without a sync.
+    /// Replaces the note of the newest mark, without a sync.
     ///
     /// # Panics
     /// The note is longer than [`NOTE_MAX`](crate::NOTE_MAX).
     pub fn replace_note(&mut self, note: &[u8]) -> Result<(), AppendError> {
         assert!(note.len() <= NOTE_MAX, "a note of {} bytes, the limit is {NOTE_MAX}", note.len());
-        self.alive()?;
+        self.check_not_failed()?;
         self.note = note.to_vec();
         let marked = self.mark();
-        Ok(self.note(marked)?)
+        Ok(self.record_failure(marked)?)
     }
 
-    /// Goes on in a new segment, so that a purge can remove the present one.
+    /// Rolls to a new segment, so that a purge can drop the current one.
     pub fn seal(&mut self) -> Result<(), AppendError> {
-        self.alive()?;
+        self.check_not_failed()?;
         self.roll()
     }
 
@@ -183,12 +183,12 @@ impl<S: Storage> Log<S> {
         &mut self.disk.storage
     }
 
-    /// The salt that the log has from its beginning.
+    /// The seed of the record checksums, fixed when the log was created.
     pub fn salt(&self) -> u32 {
         self.active.header.salt
     }
 
-    /// What the log holds.
+    /// The size and the health of the log.
     pub fn status(&self) -> LogStatus {
         LogStatus {
             first: Sequence(self.sealed.front().map_or(self.active.header.first, |segment| segment.first)),
@@ -213,12 +213,12 @@ impl<S: Storage> Log<S> {
         BatchPosition { segment: &self.active.header, next: self.next, chain: self.active.chain }
     }
 
-    fn alive(&self) -> Result<(), StorageError> {
+    fn check_not_failed(&self) -> Result<(), StorageError> {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Remembers the first failure, for good.
-    fn note<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+    /// Records the first failure, which every later call returns.
+    fn record_failure<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         if let Err(failure) = &result {
             self.failure.get_or_insert_with(|| failure.clone());
         }
@@ -254,13 +254,13 @@ impl<S: Storage> Log<S> {
         records.iter().take_while(fits).count()
     }
 
-    /// Writes the records behind the last, durably.
+    /// Appends and syncs records that fit in the active segment.
     fn put(&mut self, kind: RecordKind, records: &[Append<'_>]) -> Result<(), StorageError> {
         let buffer = mem::take(&mut self.buffer);
         let encoded = Encoded::new(kind, records, &self.end(), buffer);
         let result = self.write(&encoded);
         self.buffer = encoded.into_buffer();
-        self.note(result)
+        self.record_failure(result)
     }
 
     fn write(&mut self, encoded: &Encoded<'_>) -> Result<(), StorageError> {
@@ -281,17 +281,17 @@ impl<S: Storage> Log<S> {
         if encoded.kind == RecordKind::Seal { Ok(()) } else { self.mark() }
     }
 
-    /// Zeros from the end of a batch to that of the page in which its mark will end. Without them the system would have to read
-    /// what a recycled segment held there, and every batch would wait for that.
+    /// Zeros from the end of a batch to the end of the page in which its mark ends. A partial write would make the
+    /// kernel read the old page of a recycled segment first, and the batch would wait for that read.
     fn rest_of_page(&self, end: u64) -> &'static [u8] {
         let mark_end = end + record_size(NOTE_MAX as u64);
         let until = mark_end.next_multiple_of(PAGE as u64).min(self.active.header.size);
         &ZEROS[..usize::try_from(until - end).expect("less than two pages")]
     }
 
-    /// Writes zeros behind a batch that ends at `end`, if nothing was ever written there, so that the syncs of the
-    /// next ones need not touch the file system's metadata (which costs as much again as the sync itself). They become
-    /// durable with this batch. A long batch pays for its own metadata: writing its space twice would not pay.
+    /// Writes zeros after a batch that ends at `end`, if that space was never written. Later syncs then change no file
+    /// system metadata, which would double their cost. The zeros become durable with this batch. After a large batch
+    /// they are skipped, because writing its space twice costs more than the metadata.
     fn write_ahead(&mut self, end: u64, size: u64) -> Result<(), StorageError> {
         if end <= self.active.written {
             return Ok(());
@@ -306,8 +306,8 @@ impl<S: Storage> Log<S> {
         Ok(())
     }
 
-    /// Leaves word behind the last record that it was durable. Not synced: a crash may lose it, the next batch
-    /// overwrites it, and nothing depends on it but how much damage can be told from a torn tail.
+    /// Writes a mark after the last record, as proof that the record is durable. The mark is not synced, and the next
+    /// batch overwrites it. Its only job is to help recovery distinguish damage from a torn tail.
     pub(crate) fn mark(&mut self) -> Result<(), StorageError> {
         let SegmentHeader { generation, salt, .. } = self.active.header;
         let last = self.next - 1;
@@ -331,11 +331,10 @@ impl<S: Storage> Log<S> {
         Ok(())
     }
 
-    /// Goes on in a new segment.
+    /// Starts a new segment, and seals the old one.
     ///
-    /// Order: the new segment is durable under its name before the seal of the old one is, and the seal before
-    /// anything is appended to the new one. So a sealed segment without a successor has lost it, and an unsealed one
-    /// with an empty successor was interrupted here.
+    /// The new segment becomes durable first, then the seal, and only then are records appended. So a sealed segment
+    /// without a successor proves a lost file. An unsealed segment with an empty successor is an interrupted roll.
     fn roll(&mut self) -> Result<(), AppendError> {
         let seal = Encoded::new(RecordKind::Seal, &[Append { group: 0, parts: &[] }], &self.end(), Vec::new());
         let old = self.active.header;
@@ -351,38 +350,40 @@ impl<S: Storage> Log<S> {
         let next = self.make_next(header)?;
         crash_site("log.roll.before-seal");
         let result = self.write(&seal);
-        self.note(result)?;
+        self.record_failure(result)?;
         crash_site("log.roll.after-seal");
         self.sealed.push_back(Sealed { generation: old.generation, first: old.first, size: old.size });
         self.active = next;
         Ok(())
     }
 
-    /// The segment to go on in: a purged one, or a new one, or, where there is no space for that, one of the reserve.
+    /// Makes the next segment. Prefers a spare beyond the reserve, then a new file. Uses the reserve only on a full
+    /// disk.
     fn make_next(&mut self, header: SegmentHeader) -> Result<Active<S::File>, AppendError> {
         let checked = self.replace_broken_spares();
-        self.note(checked)?;
+        self.record_failure(checked)?;
         if self.spares.len() <= self.options.reserve {
             match make_segment(&mut self.disk, header, None) {
-                Err(failure) if unmade_for_space(&failure) => {
-                    self.short = Some(failure.clone());
+                Err(failure) if failed_for_lack_of_space(&failure) => {
+                    self.disk_full = Some(failure.clone());
                     if self.spares.is_empty() {
                         return Err(AppendError::Full { failure, appended: 0 });
                     }
                 }
                 made => {
-                    let next = self.note(made)?;
-                    self.look_at_reserve();
+                    let next = self.record_failure(made)?;
+                    self.try_end_shortage();
                     return Ok(next);
                 }
             }
         }
         let spare = self.spares.pop();
         let made = make_segment(&mut self.disk, header, spare.as_deref());
-        Ok(self.note(made)?)
+        Ok(self.record_failure(made)?)
     }
 
-    /// Another program may have deleted or shortened a file. The next start would take a segment of another size for damage.
+    /// Replaces spares that another program has deleted or shortened. Recovery would treat a segment of the wrong size
+    /// as damaged.
     fn replace_broken_spares(&mut self) -> Result<(), StorageError> {
         let before = self.spares.len();
         for name in mem::take(&mut self.spares) {
@@ -396,15 +397,14 @@ impl<S: Storage> Log<S> {
         if self.spares.len() < before { self.make_reserve() } else { Ok(()) }
     }
 
-    /// Makes the segments that the reserve lacks, as far as there is space for them. To be called now and then while
-    /// there is a [`shortage`](Log::shortage): it ends when the reserve is whole again and there is room for more.
+    /// Refills the reserve as far as disk space allows. Call it periodically during a [`shortage`](Log::shortage).
     ///
     /// # Errors
-    /// The storage failed, for another reason than want of space; that is final.
+    /// The storage fails for another reason than a full disk. That failure is final.
     pub fn replenish(&mut self) -> Result<(), AppendError> {
-        self.alive()?;
+        self.check_not_failed()?;
         let made = self.make_reserve();
-        Ok(self.note(made)?)
+        Ok(self.record_failure(made)?)
     }
 
     pub(crate) fn make_reserve(&mut self) -> Result<(), StorageError> {
@@ -416,42 +416,42 @@ impl<S: Storage> Log<S> {
                 continue;
             }
             match make_spare(&mut self.disk, number, self.options.segment_size) {
-                // The last one that is used: nothing was ever written to it, and that makes its first writes slower.
+                // This spare is used last: it was never written, so its first writes are slower.
                 Ok(name) => self.spares.insert(0, name),
-                Err(failure) if unmade_for_space(&failure) => {
-                    self.short = Some(failure);
+                Err(failure) if failed_for_lack_of_space(&failure) => {
+                    self.disk_full = Some(failure);
                     return Ok(());
                 }
                 Err(failure) => return Err(failure),
             }
         }
-        self.look_at_reserve();
+        self.try_end_shortage();
         Ok(())
     }
 
-    /// The shortage is over when there are as many spares as the reserve should have, and one segment more could be made
-    /// or is there: else it would be back with the next one.
-    fn look_at_reserve(&mut self) {
+    /// Ends the shortage if the reserve is complete, and one more segment exists or fits. Without that margin, the next
+    /// roll would start a new shortage.
+    fn try_end_shortage(&mut self) {
         let spares = self.spares.len();
         let &LogOptions { reserve, segment_size, .. } = &self.options;
-        if self.short.is_none() || spares < reserve {
+        if self.disk_full.is_none() || spares < reserve {
             return;
         }
-        // Where nobody can tell how much room there is, the next segment tells.
+        // If the free space is unknown, the next roll finds out whether a segment fits.
         if spares > reserve || self.disk.storage.room().map_or(true, |room| room >= segment_size) {
-            self.short = None;
+            self.disk_full = None;
         }
     }
 
-    /// Whether the disk has no room for another segment, and what is left of the reserve.
+    /// The remaining reserve, if the disk has no space for another segment.
     pub fn shortage(&self) -> Option<Shortage> {
-        let failure = self.short.clone()?;
+        let failure = self.disk_full.clone()?;
         let left = self.spares.len();
         let bytes_left = self.room() + left as u64 * self.options.segment_size;
         Some(Shortage { failure, left, reserve: self.options.reserve, bytes_left })
     }
 
-    /// Takes files that are no longer part of the log out of it.
+    /// Turns purged segments into spares, and removes those that are not needed.
     pub(crate) fn recycle(&mut self, purged: &[Sealed]) -> Result<(), StorageError> {
         for segment in purged {
             let name = segment_name(segment.generation);
@@ -469,7 +469,7 @@ impl<S: Storage> Log<S> {
             }
         }
         if !purged.is_empty() {
-            self.look_at_reserve();
+            self.try_end_shortage();
         }
         crash_site("log.recycle.before-folder-sync");
         self.disk.sync_folder()?;
@@ -478,7 +478,7 @@ impl<S: Storage> Log<S> {
     }
 }
 
-/// The loss of a file without needed records is no failure.
+/// Maps `NotFound` to `None`, for files that hold no needed record.
 fn unless_missing<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
     match result {
         Err(failure) if failure.source.kind() == ErrorKind::NotFound => Ok(None),
@@ -486,7 +486,7 @@ fn unless_missing<T>(result: Result<T, StorageError>) -> Result<Option<T>, Stora
     }
 }
 
-fn after(error: AppendError, appended: usize) -> AppendError {
+fn with_appended(error: AppendError, appended: usize) -> AppendError {
     match error {
         AppendError::Full { failure, .. } => AppendError::Full { failure, appended },
         other => other,

@@ -1,4 +1,4 @@
-//! A folder in memory that forgets what was not synced. It knows the promises of [`Storage`] and keeps no better ones.
+//! In-memory [`Storage`] that simulates crashes. It loses unsynced changes in every way that the trait allows.
 //!
 //! Deterministic: the same calls and the same seeds give the same bytes. Tests and the simulator use it.
 
@@ -19,12 +19,12 @@ const SECTOR: usize = 512;
 
 /// A handle to a folder in memory; clones share the folder.
 ///
-/// A handle belongs to one life of the process: after [`kill`](MemoryStorage::kill) or
-/// [`crash`](MemoryStorage::crash) every operation through an older handle fails.
+/// A handle belongs to one incarnation of the process, from a start to its death. After [`kill`](MemoryStorage::kill)
+/// or [`crash`](MemoryStorage::crash), every operation through an older handle fails.
 #[derive(Clone, Debug)]
 pub struct MemoryStorage {
     disk: Arc<Mutex<Disk>>,
-    life: u64,
+    incarnation: u64,
 }
 
 /// An open file of a [`MemoryStorage`].
@@ -35,37 +35,37 @@ pub struct MemoryFile {
 
 #[derive(Clone, Debug, Default)]
 struct Disk {
-    life: u64,
+    incarnation: u64,
     inodes: BTreeMap<u64, Inode>,
     inodes_made: u64,
     names: BTreeMap<String, u64>,
     durable_names: BTreeMap<String, u64>,
     unsynced_names: Vec<NameChange>,
-    /// Changing operations that may still be done before all fail.
+    /// The number of mutating operations that still succeed.
     operations_left: Option<u64>,
-    /// The next operation of this kind fails so.
+    /// The next operation of this kind fails with this error.
     failing: Option<(Operation, io::ErrorKind)>,
     /// Bytes that all files together may have.
     capacity: Option<u64>,
-    /// What becomes of one of the next writes that a sync acknowledges.
-    stray: Option<MisdirectedWrite>,
-    /// A write that went astray, and of which that shows only behind the next one.
+    /// A fault that waits for a matching write.
+    misdirection: Option<MisdirectedWrite>,
+    /// A misdirected write that takes effect when the next write to its file is synced.
     late: Option<DelayedWrite>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Inode {
-    /// What a reader sees.
-    seen: Vec<u8>,
-    /// What is there after a loss of power in any case.
+    /// The content in the page cache, which reads return.
+    cached: Vec<u8>,
+    /// The content on the device, which survives a power loss.
     durable: Vec<u8>,
-    /// What was done since, in order.
+    /// The changes since the last sync, in order.
     unsynced: Vec<Change>,
-    /// Durable bytes that are not what was written, and what was.
-    wrong: BTreeMap<usize, u8>,
-    /// Where what was durably written ends, zeros not counted, since the file holds what it holds now. What stands behind
-    /// that means nothing: space not yet used, or what a purged segment had held.
-    meant: usize,
+    /// The offset and the correct value of each corrupted durable byte.
+    corrupted: BTreeMap<usize, u8>,
+    /// The end of the nonzero bytes that became durable since the file was created or recycled. Later bytes are unused
+    /// or stale.
+    used_end: usize,
     /// Bytes that cannot be read.
     unreadable: Option<Range<usize>>,
 }
@@ -87,23 +87,23 @@ impl MemoryStorage {
     /// An empty folder.
     #[must_use]
     pub fn new() -> MemoryStorage {
-        MemoryStorage { disk: Arc::default(), life: 0 }
+        MemoryStorage { disk: Arc::default(), incarnation: 0 }
     }
 
-    /// The process dies, the system lives: nothing is lost, un-synced changes stay un-synced. Returns the handle of
-    /// the next life.
+    /// Simulates the death of the process. Unsynced changes stay in the page cache. Returns the next incarnation's
+    /// handle.
     #[must_use]
     pub fn kill(&self) -> MemoryStorage {
         let mut disk = self.locked();
-        disk.life += 1;
+        disk.incarnation += 1;
         disk.operations_left = None;
         disk.failing = None;
-        disk.stray = None;
-        MemoryStorage { disk: Arc::clone(&self.disk), life: disk.life }
+        disk.misdirection = None;
+        MemoryStorage { disk: Arc::clone(&self.disk), incarnation: disk.incarnation }
     }
 
-    /// The power fails. Of what was not synced, the seed decides what is kept: each sector of each write for itself
-    /// (some torn within), each change of length, each change of a name. Returns the handle of the next life.
+    /// Simulates a power loss. The seed decides independently whether each unsynced sector, length change and name
+    /// change survives. Some sectors are torn. Returns the next incarnation's handle.
     #[must_use]
     pub fn crash(&self, seed: u64) -> MemoryStorage {
         let next = self.kill();
@@ -111,32 +111,30 @@ impl MemoryStorage {
         next
     }
 
-    /// A folder of its own with the same content, un-synced changes included, and its first handle.
+    /// An independent copy of the folder, including its unsynced changes.
     #[must_use]
     pub fn fork(&self) -> MemoryStorage {
         let disk = self.locked().clone();
-        let life = disk.life;
-        MemoryStorage { disk: Arc::new(Mutex::new(disk)), life }
+        let incarnation = disk.incarnation;
+        MemoryStorage { disk: Arc::new(Mutex::new(disk)), incarnation }
     }
 
-    /// After so many more changing operations (create, allocate, write, sync, rename, remove, folder sync) every one
-    /// fails, as if the process had been killed there.
+    /// Lets `operations` more mutating operations succeed. All later ones fail, as if the process had been killed.
     pub fn halt_after(&self, operations: u64) {
         self.locked().operations_left = Some(operations);
     }
 
-    /// The next operation of that kind fails with that error, once. A sync that fails so has written nothing, and the
-    /// cache takes the pages for clean, as Linux does.
+    /// Makes the next such operation fail once. A failed sync writes nothing but marks the pages clean, as Linux does.
     pub fn fail_next(&self, operation: Operation, error: io::ErrorKind) {
         self.locked().failing = Some((operation, error));
     }
 
-    /// Nothing fails next, after all.
+    /// Cancels [`fail_next`](MemoryStorage::fail_next).
     pub fn fail_nothing(&self) {
         self.locked().failing = None;
     }
 
-    /// Limits how many bytes all files together may have; whatever would exceed it fails with `StorageFull`.
+    /// Limits the total size of all files. An operation that would exceed the limit fails with `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.locked().capacity = bytes;
     }
@@ -147,15 +145,15 @@ impl MemoryStorage {
         self.locked().names.keys().cloned().collect()
     }
 
-    /// What a reader of the file sees.
+    /// The file's content in the page cache.
     #[must_use]
     pub fn content(&self, name: &str) -> Option<Vec<u8>> {
         let disk = self.locked();
-        disk.names.get(name).map(|inode| disk.inodes[inode].seen.clone())
+        disk.names.get(name).map(|inode| disk.inodes[inode].cached.clone())
     }
 
-    /// Changes the file behind the back of whoever uses it: what rot, a misdirected write or an operator does. The
-    /// change is durable, as is everything that was in the file. Makes the file if there is none.
+    /// Changes a file from outside, as corruption or an operator would. The whole file becomes durable. A missing file
+    /// is created.
     pub fn edit(&self, name: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let mut disk = self.locked();
         if !disk.names.contains_key(name) {
@@ -165,12 +163,12 @@ impl MemoryStorage {
         }
         let inode = disk.names[name];
         let inode = disk.inodes.entry(inode).or_default();
-        change(&mut inode.seen);
-        inode.durable.clone_from(&inode.seen);
+        change(&mut inode.cached);
+        inode.durable.clone_from(&inode.cached);
         inode.unsynced.clear();
     }
 
-    /// Takes the file away behind the back of whoever uses it, durably.
+    /// Durably deletes a file from outside.
     pub fn lose(&self, name: &str) {
         let mut disk = self.locked();
         disk.names.remove(name);
@@ -181,10 +179,10 @@ impl MemoryStorage {
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The disk, if this handle is of the present life and the operation is not to fail.
+    /// Locks the disk for an operation. Fails if the handle is stale or an injected fault applies.
     fn enter(&self, operation: Operation) -> io::Result<MutexGuard<'_, Disk>> {
         let mut disk = self.locked();
-        if disk.life != self.life {
+        if disk.incarnation != self.incarnation {
             return Err(io::Error::other("the process that held this handle is gone"));
         }
         let changing = !matches!(operation, Operation::List | Operation::Open | Operation::Measure | Operation::Read);
@@ -222,28 +220,28 @@ impl Disk {
         self.inodes.get_mut(&file.inode).ok_or_else(|| io::Error::other("the file was lost in a crash"))
     }
 
-    /// Whether the file may become so long.
+    /// Checks that the capacity lets the file grow to `length` bytes.
     fn check_space(&self, file: &MemoryFile, length: usize) -> io::Result<()> {
         let Some(capacity) = self.capacity else {
             return Ok(());
         };
         let others = self.names.values().filter(|&&inode| inode != file.inode);
-        let used: usize = others.map(|inode| self.inodes[inode].seen.len()).sum();
+        let used: usize = others.map(|inode| self.inodes[inode].cached.len()).sum();
         if (used + length) as u64 > capacity { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    fn lose_power(&mut self, chance: &mut Rng) {
-        // Some crashes keep nearly all, some nearly nothing: each shows other things than an even mix.
-        let keep_percent = [0, 10, 50, 90, 100][chance.below(5)];
+    fn lose_power(&mut self, rng: &mut Rng) {
+        // Crashes that keep almost all or almost no changes find other bugs than an even mix does.
+        let keep_percent = [0, 10, 50, 90, 100][rng.below(5)];
         self.late = None;
         for inode in self.inodes.values_mut() {
             for change in std::mem::take(&mut inode.unsynced) {
-                change.apply_partly(inode, keep_percent, chance);
+                change.apply_partly(inode, keep_percent, rng);
             }
-            inode.seen.clone_from(&inode.durable);
+            inode.cached.clone_from(&inode.durable);
         }
         for change in std::mem::take(&mut self.unsynced_names) {
-            if chance.percent(keep_percent) {
+            if rng.percent(keep_percent) {
                 change.apply(&mut self.durable_names);
             }
         }
@@ -255,24 +253,24 @@ impl Disk {
 
 impl Inode {
     fn change(&mut self, change: Change) {
-        change.apply(&mut self.seen);
+        change.apply(&mut self.cached);
         self.unsynced.push(change);
     }
 
-    /// What is written over is what was written, and a bad sector is replaced by a good one.
+    /// Writes to the device. Overwriting repairs corrupted bytes and bad sectors.
     fn put_durable(&mut self, offset: usize, bytes: &[u8]) {
         put(&mut self.durable, offset, bytes);
         let end = offset + bytes.len();
-        if let Some(meant) = bit_rot::used_length(bytes) {
-            self.meant = self.meant.max(offset + meant);
+        if let Some(used_end) = bit_rot::used_length(bytes) {
+            self.used_end = self.used_end.max(offset + used_end);
         }
-        self.wrong.retain(|at, _| *at < offset || *at >= end);
+        self.corrupted.retain(|at, _| *at < offset || *at >= end);
         self.unreadable.take_if(|range| range.start < end && offset < range.end);
     }
 
     fn resize_durable(&mut self, length: usize) {
         self.durable.resize(length, 0);
-        self.wrong.retain(|at, _| *at < length);
+        self.corrupted.retain(|at, _| *at < length);
     }
 }
 
@@ -291,17 +289,17 @@ impl Change {
         }
     }
 
-    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, chance: &mut Rng) {
+    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, rng: &mut Rng) {
         match self {
-            Change::Length(_) if chance.percent(keep_percent) => self.apply_durably(inode),
+            Change::Length(_) if rng.percent(keep_percent) => self.apply_durably(inode),
             Change::Length(_) => {}
             Change::Write { offset, bytes } => {
                 let mut begin = 0;
                 while begin < bytes.len() {
                     let end = bytes.len().min(begin + SECTOR - (offset + begin) % SECTOR);
-                    let torn = chance.percent(5);
-                    let kept_end = if torn { begin + chance.below(end - begin + 1) } else { end };
-                    if chance.percent(keep_percent) {
+                    let torn = rng.percent(5);
+                    let kept_end = if torn { begin + rng.below(end - begin + 1) } else { end };
+                    if rng.percent(keep_percent) {
                         inode.put_durable(offset + begin, &bytes[begin..kept_end]);
                     }
                     begin = end;
@@ -364,7 +362,7 @@ impl Storage for MemoryStorage {
     }
 
     fn length(&mut self, file: &MemoryFile) -> io::Result<u64> {
-        Ok(self.enter(Operation::Measure)?.inode(file)?.seen.len() as u64)
+        Ok(self.enter(Operation::Measure)?.inode(file)?.cached.len() as u64)
     }
 
     fn allocate(&mut self, file: &MemoryFile, length: u64) -> io::Result<()> {
@@ -383,7 +381,7 @@ impl Storage for MemoryStorage {
 
     fn room(&mut self) -> io::Result<u64> {
         let disk = self.enter(Operation::Measure)?;
-        let used: usize = disk.names.values().map(|inode| disk.inodes[inode].seen.len()).sum();
+        let used: usize = disk.names.values().map(|inode| disk.inodes[inode].cached.len()).sum();
         Ok(disk.capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(used as u64)))
     }
 
@@ -395,7 +393,7 @@ impl Storage for MemoryStorage {
         if inode.unreadable.as_ref().is_some_and(|range| range.start < end && offset < range.end) {
             return Err(io::Error::other("input/output error: a bad sector"));
         }
-        let bytes = inode.seen.get(offset..end).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = inode.cached.get(offset..end).ok_or(io::ErrorKind::UnexpectedEof)?;
         buffer.copy_from_slice(bytes);
         Ok(())
     }
@@ -405,7 +403,7 @@ impl Storage for MemoryStorage {
         let offset = index(offset)?;
         let bytes: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).collect();
         let end = offset.checked_add(bytes.len()).ok_or(io::ErrorKind::InvalidInput)?;
-        if end > disk.inode(file)?.seen.len() {
+        if end > disk.inode(file)?.cached.len() {
             disk.check_space(file, end)?;
         }
         disk.inode(file)?.change(Change::Write { offset, bytes });
@@ -427,16 +425,16 @@ impl Storage for MemoryStorage {
     fn drop_cache(&mut self, file: &MemoryFile, end: u64) -> io::Result<()> {
         let mut disk = self.enter(Operation::Read)?;
         let inode = disk.inode(file)?;
-        let mut there = inode.durable.clone();
+        let mut reloaded = inode.durable.clone();
         for change in &inode.unsynced {
-            change.apply(&mut there);
+            change.apply(&mut reloaded);
         }
         match usize::try_from(end) {
-            Ok(end) if end < inode.seen.len() => {
-                let end = end.min(there.len());
-                inode.seen[..end].copy_from_slice(&there[..end]);
+            Ok(end) if end < inode.cached.len() => {
+                let end = end.min(reloaded.len());
+                inode.cached[..end].copy_from_slice(&reloaded[..end]);
             }
-            _ => inode.seen = there,
+            _ => inode.cached = reloaded,
         }
         Ok(())
     }
@@ -467,7 +465,7 @@ impl Storage for MemoryStorage {
     }
 }
 
-/// A small source of chance (the SplitMix64 sequence): all that a crash needs, and the same everywhere.
+/// A SplitMix64 generator, which gives the same numbers on every platform.
 struct Rng {
     state: u64,
 }

@@ -11,11 +11,11 @@ pub struct LogOptions {
     /// How many purged segments are kept for reuse; the others are removed. At least one is kept in any case, so
     /// that a purge on a full disk always helps. Default 4.
     pub spares_max: usize,
-    /// How many segments are made ahead and kept for the time when the disk is full, beside the purged ones: until then
-    /// the log never uses them. Default 0.
+    /// The number of preallocated segments that the log uses only when the disk is full. They are kept in addition to
+    /// `spares_max`. Default 0.
     pub reserve: usize,
-    /// Mixed into every checksum of a log that is created (an existing log keeps its own). Take it from the system's
-    /// randomness: who does not know it cannot store bytes that pass for a record of the log. Default 0.
+    /// Seeds the record checksums of a new log; an existing log keeps its salt. Use a random number, so that a client
+    /// cannot store bytes that pass for a record. Default 0.
     pub salt: u32,
     /// Refuse to create a log if there is none ([`OpenError::Lost`]): set when the member is known to have had one.
     pub must_exist: bool,
@@ -24,16 +24,16 @@ pub struct LogOptions {
 impl LogOptions {
     /// The least segment size, in bytes.
     pub const SEGMENT_SIZE_MIN: u64 = 16 << 10;
-    /// The greatest segment size, in bytes: the inspector holds whole segments in memory.
+    /// The greatest segment size, in bytes.
     pub const SEGMENT_SIZE_MAX: u64 = 1 << 30;
 
-    /// The most bytes a record may have: what fits in an empty segment. 67,104,616 with the default size.
+    /// The longest record body that fits in an empty segment, in bytes: 67,104,616 with the default size.
     #[must_use]
     pub fn record_max(&self) -> u64 {
         self.segment_size - HEADER_BLOCK - RESERVED - RECORD_HEADER
     }
 
-    /// How many segments that hold nothing are kept at most.
+    /// The maximum number of spares, including the reserve.
     pub(crate) fn spares(&self) -> usize {
         self.spares_max.max(1) + self.reserve
     }

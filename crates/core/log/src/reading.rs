@@ -1,6 +1,9 @@
-//! Reading of records as a stream, also beside a running log. It changes nothing, and shows no record that fails its checksums.
+//! Streams records from a log, which may be open for writing. Only records with valid checksums are returned.
 //!
-//! A segment may be purged and used again while it is read. Its new records carry another generation, so the read fails.
+//! A segment may be purged and used again while it is read. Its new records carry another generation, so the read
+//! fails.
+//!
+//! The [crate's head](crate) defines the terms sequence, generation and chain.
 
 use std::ops::ControlFlow;
 
@@ -10,34 +13,35 @@ use crate::batch::Append;
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::format::{Fault, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordHeader, RecordKind, record_size, segment_name};
-use crate::load::{Unreadable, load_header_if_there};
+use crate::load::{Unreadable, load_header_if_readable};
 use crate::log::Log;
-use crate::record::{Record, Sequence};
 use crate::options::LogOptions;
+use crate::record::{Record, Sequence};
 use crate::storage::Storage;
 use crate::walk::{Cursor, Link, Stop};
 use crate::window::{Content, Window};
 
-/// Where a record stands.
+/// The location of a record on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The generation of its segment.
     pub generation: u64,
     /// Where its header begins, in bytes.
     pub offset: u64,
-    /// Its number.
+    /// The record's sequence number.
     pub sequence: Sequence,
 }
 
-/// Shows the user's records from a place on, up to the durable record `last` or until `show` breaks. Gives the value of the break.
+/// Calls `visit` with each data record from `from` up to the durable record `last`. If `visit` breaks, returns its
+/// value.
 ///
 /// # Errors
-/// A record is damaged or purged, or the storage fails. The records that were shown before are intact.
+/// A record is damaged or purged, or the storage fails. The records visited before the error are intact.
 pub fn read_records<S: Storage, B>(
     storage: &mut S,
     mut from: Place,
     last: Sequence,
-    mut show: impl FnMut(Place, Record) -> ControlFlow<B>,
+    mut visit: impl FnMut(Place, Record) -> ControlFlow<B>,
 ) -> Result<Option<B>, OpenError> {
     let mut disk = Disk { storage };
     let mut broke = None;
@@ -46,9 +50,9 @@ pub fn read_records<S: Storage, B>(
         let file = disk.open(segment_name(generation))?;
         let damaged =
             |offset, fault| OpenError::Damaged { file: file.name.clone(), offset, sequence: None, fault, intact: None };
-        // A file that has lost its end still gives its first records.
+        // The first records of a truncated file are still readable.
         let length = disk.length(&file)?.min(LogOptions::SEGMENT_SIZE_MAX);
-        let header = match load_header_if_there(&mut disk, &file, generation, length)? {
+        let header = match load_header_if_readable(&mut disk, &file, generation, length)? {
             Ok(head) => head.header,
             Err(Unreadable::Fault(fault)) => return Err(damaged(0, fault)),
             Err(_) => return Err(damaged(0, Fault::SegmentHeader)),
@@ -62,7 +66,7 @@ pub fn read_records<S: Storage, B>(
         let stop = cursor.follow(&mut window, &header, &mut |link| {
             if let Some(record) = record_of(link) {
                 let place = Place { generation, offset: link.offset as u64, sequence: record.sequence };
-                broke = show(place, record).break_value();
+                broke = visit(place, record).break_value();
             }
             broke.is_none() && link.header.sequence < last.0
         })?;
@@ -78,7 +82,7 @@ pub fn read_records<S: Storage, B>(
     Ok(broke)
 }
 
-/// The record, if it is the user's. It has memory of its own, so it pins no buffer.
+/// Copies a data record out of the read buffer, so that it does not pin the buffer. `None` for seals and purges.
 pub(crate) fn record_of(link: &Link<'_>) -> Option<Record> {
     (link.header.kind == RecordKind::Data).then(|| Record {
         group: link.header.group,
@@ -88,12 +92,12 @@ pub(crate) fn record_of(link: &Link<'_>) -> Option<Record> {
 }
 
 impl<S: Storage> Log<S> {
-    /// Shows all records, as [`read_records`] does. Records below the last purged sequence may be among them.
-    pub fn replay<B>(&mut self, show: impl FnMut(Place, Record) -> ControlFlow<B>) -> Result<Option<B>, OpenError> {
+    /// Visits all records, as [`read_records`] does. Records below the last purged sequence may be among them.
+    pub fn replay<B>(&mut self, visit: impl FnMut(Place, Record) -> ControlFlow<B>) -> Result<Option<B>, OpenError> {
         let status = self.status();
         let generation = self.sealed.front().map_or(status.generation, |oldest| oldest.generation);
         let first = Place { generation, offset: HEADER_BLOCK, sequence: status.first };
-        read_records(&mut self.disk.storage, first, status.last, show)
+        read_records(&mut self.disk.storage, first, status.last, visit)
     }
 
     /// All records at once, for a log that is known to be short.

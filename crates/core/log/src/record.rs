@@ -1,12 +1,14 @@
 //! Records as the user of the log reads them, and their sequence numbers.
+//!
+//! The [crate's head](crate) defines the terms seal and purge.
 
 use std::fmt;
 
 use bytes::Bytes;
 
-/// Number of a record: from 1, strictly increasing in the order of the log. The log uses some numbers for records of
-/// its own (seals, purges), so the numbers of a user's records may have gaps; those of one batch have none unless it
-/// is longer than a segment. The number of an acknowledged record is never used again.
+/// The number of a record: from 1, and strictly increasing in log order. Seals and purges take numbers too, so data
+/// records may have gaps. A batch has no gap unless it is longer than a segment. The number of an acknowledged record
+/// is never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub u64);
 
@@ -16,12 +18,12 @@ impl fmt::Display for Sequence {
     }
 }
 
-/// A record that was found when the log was opened.
+/// A data record that was read from the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Whose record it is.
+    /// The tag that the record was appended with.
     pub group: u32,
-    /// Its number.
+    /// The record's sequence number.
     pub sequence: Sequence,
     /// Its content.
     pub bytes: Bytes,

@@ -1,5 +1,26 @@
-//! Opening a log: read every segment, have the verdict on them, and bring the folder in order. Nothing in the folder
-//! is changed before the verdict.
+//! Recovery: opens a log after a stop or a crash.
+//!
+//! # The problem
+//!
+//! A crash can interrupt an append, a roll, a purge or a salvage at any step. Recovery must clean up after them. But a
+//! cleanup of a corrupt log could destroy the last copy of an acknowledged record.
+//!
+//! # The rule
+//!
+//! **No file changes until the whole log has passed the check.** Recovery has three steps:
+//!
+//! 1. Sync and scan every segment.
+//! 2. Let `tail.rs` find the end of the log. If it finds damage, return the storage unchanged for a salvage.
+//! 3. Repair: remove unfinished segments, rewrite damaged headers from their copies, and erase a torn tail. Then finish
+//!    an interrupted purge or salvage, and write a mark.
+//!
+//! After a crash during the repair, the next recovery does the remaining steps.
+//!
+//! # Example
+//!
+//! The power fails while the batch 8, 9 is written. Record 8 is torn, and record 9 is intact. The log ends at record 7,
+//! and recovery overwrites both records with zeros. Otherwise the user could append the same record 8 again, and the
+//! old record 9 would rejoin the chain.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,8 +33,8 @@ use crate::error::{OpenError, StorageError};
 use crate::format::{FileKind, HEADER_BLOCK, SegmentHeader, VERSION, segment_name};
 use crate::load::{Unreadable, load_head};
 use crate::log::Log;
-use crate::record::{Record, Sequence};
 use crate::options::LogOptions;
+use crate::record::{Record, Sequence};
 use crate::segment::{Active, Sealed, make_segment, write_header};
 use crate::sites::crash_site;
 use crate::storage::Storage;
@@ -22,7 +43,7 @@ use crate::unreadable::Lost;
 use crate::walk::{Stop, note_in, record_at};
 use crate::window::{Content, PIECE, Window};
 
-/// What opening found and did.
+/// The findings and the repairs of a recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// There was no log; an empty one was created.
@@ -31,19 +52,19 @@ pub struct RecoveryReport {
     pub segments: usize,
     /// The newest sequence in the log, the log's own records included. 0 if there is none.
     pub last: Sequence,
-    /// The end of the log bore a mark: nothing that was acknowledged can have been behind it.
+    /// The log ended with a mark, so no acknowledged record can have followed.
     pub marked: bool,
     /// A torn tail that was cut.
     pub cut: Option<Cut>,
     /// Segments whose damaged header was written anew from its copy.
     pub mended: Vec<String>,
-    /// The file that says whose folder it is was damaged, and is written anew.
+    /// The identity file was damaged, and has been rewritten.
     pub identity_mended: bool,
     /// Files of the folder that are not the log's; they were left alone.
     pub ignored: Vec<String>,
 }
 
-/// A tail that was cut: what a crash left of a batch whose sync had not returned. It has been erased.
+/// A torn tail that recovery has erased: the remains of a batch whose sync had not returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
     /// The segment's file name.
@@ -64,19 +85,19 @@ impl fmt::Display for Cut {
     }
 }
 
-/// A log that was opened: itself, and what was found and done. [`Log::replay`] shows its records.
+/// An open log and its recovery report. [`Log::replay`] reads the records.
 pub type Opened<S> = (Log<S>, RecoveryReport);
 
 /// A log that was not opened.
 #[derive(Debug)]
 pub struct NotOpened<S> {
-    /// Why.
+    /// The reason.
     pub error: OpenError,
     /// The storage, if nothing in it was changed.
     pub storage: Option<S>,
 }
 
-/// The files of the folder, by what they are to the log.
+/// The files of the folder, grouped by their role.
 #[derive(Default)]
 struct Listing {
     segments: Vec<u64>,
@@ -90,12 +111,12 @@ struct Listing {
 /// A segment as it was read.
 struct Segment<F> {
     file: Named<F>,
-    survey: SegmentScan,
+    scan: SegmentScan,
     /// The note in the mark at its end.
     note: Vec<u8>,
     /// The header is damaged and was read from its copy.
     from_copy: bool,
-    /// What the disk does not give back of it.
+    /// The unreadable blocks of the file.
     lost: Lost,
 }
 
@@ -109,16 +130,16 @@ impl<S: Storage> Log<S> {
         Ok((log, records, report))
     }
 
-    /// As [`open`](Log::open), but the records stay on the disk. A log that was refused for what it holds gives the storage
-    /// back, untouched, for [`salvage`](mod@crate::salvage).
+    /// Like [`open`](Log::open), but does not load the records. If the log is damaged, the error returns the unchanged
+    /// storage for a [`salvage`](mod@crate::salvage).
     ///
     /// # Errors
     /// As [`open`](Log::open).
     pub fn open_or_return(storage: S, options: LogOptions) -> Result<Opened<S>, NotOpened<S>> {
         let mut disk = Disk { storage };
-        match survey(&mut disk, &options) {
+        match scan_folder(&mut disk, &options) {
             Err(error) => Err(NotOpened { error, storage: Some(disk.storage) }),
-            Ok(surveyed) => surveyed.open(disk, options).map_err(|error| NotOpened { error, storage: None }),
+            Ok(scanned) => scanned.open(disk, options).map_err(|error| NotOpened { error, storage: None }),
         }
     }
 }
@@ -126,12 +147,12 @@ impl<S: Storage> Log<S> {
 /// Checks a log as [`Log::open`] does, in little memory. It changes nothing.
 ///
 /// # Errors
-/// The error of that opening.
+/// The error that opening would return, or [`OpenError::Lost`] if there is no log.
 pub fn verify<S: Storage>(storage: &mut S) -> Result<(), OpenError> {
-    survey(&mut Disk { storage }, &LogOptions::default())?.extent.map(drop).ok_or(OpenError::Lost)
+    scan_folder(&mut Disk { storage }, &LogOptions::default())?.extent.map(drop).ok_or(OpenError::Lost)
 }
 
-/// What was found in the folder, judged.
+/// A folder that has passed the check.
 struct FolderScan<F> {
     listing: Listing,
     segments: Vec<Segment<F>>,
@@ -139,13 +160,13 @@ struct FolderScan<F> {
     extent: Option<Extent>,
 }
 
-/// Reads and judges everything; changes nothing.
-fn survey<S: Storage>(disk: &mut Disk<S>, options: &LogOptions) -> Result<FolderScan<S::File>, OpenError> {
+/// Reads and checks all segments, without changing them.
+fn scan_folder<S: Storage>(disk: &mut Disk<S>, options: &LogOptions) -> Result<FolderScan<S::File>, OpenError> {
     options.check()?;
-    let listing = sort(disk.list()?);
+    let listing = classify(disk.list()?);
     let segments = read_all(disk, &listing.segments)?;
     let durable = clean_stop::durable(&mut disk.storage, &listing.ignored);
-    let judged = || verdict(&segments.iter().map(|segment| &segment.survey).collect::<Vec<_>>(), 0, durable);
+    let judged = || verdict(&segments.iter().map(|segment| &segment.scan).collect::<Vec<_>>(), 0, durable);
     let extent = if segments.is_empty() { None } else { Some(judged()?) };
     Ok(FolderScan { listing, segments, extent })
 }
@@ -154,12 +175,12 @@ impl<F> FolderScan<F> {
     fn open<S: Storage<File = F>>(self, disk: Disk<S>, options: LogOptions) -> Result<Opened<S>, OpenError> {
         match self.extent {
             None => create(disk, options, self.listing),
-            Some(extent) => mend(disk, options, self.listing, self.segments, extent),
+            Some(extent) => repair(disk, options, self.listing, self.segments, extent),
         }
     }
 }
 
-fn sort(names: Vec<String>) -> Listing {
+fn classify(names: Vec<String>) -> Listing {
     let mut listing = Listing::default();
     for name in names {
         match FileKind::of(&name) {
@@ -175,7 +196,7 @@ fn sort(names: Vec<String>) -> Listing {
 }
 
 fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) -> Result<Opened<S>, OpenError> {
-    // A spare was a segment once, and the last segment is never purged.
+    // A spare proves that a log existed, and a purge never drops the last segment.
     if options.must_exist || listing.has_aside || !listing.spares.is_empty() {
         return Err(OpenError::Lost);
     }
@@ -197,7 +218,7 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
         sealed: VecDeque::new(),
         active,
         spares: Vec::new(),
-        short: None,
+        disk_full: None,
         next: 1,
         note: Vec::new(),
         buffer: Vec::new(),
@@ -212,9 +233,10 @@ fn read_all<S: Storage>(disk: &mut Disk<S>, generations: &[u64]) -> Result<Vec<S
     let mut segments = Vec::with_capacity(generations.len());
     for (position, &generation) in generations.iter().enumerate() {
         let file = disk.open(segment_name(generation))?;
-        // What is read must be durable before anybody acts on it: the last life may have ended before its sync.
+        // The previous process may have died before its sync. Records must be durable before the user acts on them.
         disk.sync(&file)?;
-        // Only the last two can have been written to when a sync failed: its pages then look clean and may be lies.
+        // After a failed sync, cached pages look clean but may differ from the device. Only the last two segments can
+        // have such pages.
         if position + 2 >= generations.len() {
             disk.drop_cache(&file)?;
         }
@@ -247,12 +269,12 @@ fn read_segment<S: Storage>(
             Ok(outline)
         }
     };
-    let survey = SegmentScan { file: file.name.clone(), generation, outline };
-    Ok(Segment { file, survey, note, from_copy, lost })
+    let scan = SegmentScan { file: file.name.clone(), generation, outline };
+    Ok(Segment { file, scan, note, from_copy, lost })
 }
 
-/// Brings the folder in order and starts the log. A crash anywhere in here leaves work for the next open, no harm.
-fn mend<S: Storage>(
+/// Repairs the folder and opens the log. After a crash at any step, the next open does the remaining steps.
+fn repair<S: Storage>(
     mut disk: Disk<S>,
     options: LogOptions,
     listing: Listing,
@@ -268,20 +290,20 @@ fn mend<S: Storage>(
         disk.remove(name)?;
         crash_site("recovery.unfinished.after-remove");
     }
-    let mended = mend_headers(&mut disk, &segments[extent.begin..])?;
+    let mended = repair_headers(&mut disk, &segments[extent.begin..])?;
     let spares = keep_spares(&mut disk, &options, listing.spares)?;
     let last = segments.pop().expect("the log ends in one of its segments");
-    let outline = last.survey.outline.expect("the verdict reads all segments of the log");
+    let outline = last.scan.outline.expect("the verdict reads all segments of the log");
     let cut = erase_tail(&mut disk, &last.file, &outline)?;
-    write_over(&mut disk, &last, &outline)?;
+    overwrite_bad_blocks(&mut disk, &last, &outline)?;
 
-    let mut retired: Vec<Sealed> = segments.drain(..extent.begin).map(|segment| sealed(&segment.survey)).collect();
-    let oldest = segments.first().and_then(|segment| segment.survey.outline.ok()).unwrap_or(outline);
+    let mut retired: Vec<Sealed> = segments.drain(..extent.begin).map(|segment| sealed(&segment.scan)).collect();
+    let oldest = segments.first().and_then(|segment| segment.scan.outline.ok()).unwrap_or(outline);
     if oldest.header.replaces_damaged_log() {
         // A salvage was interrupted. Nothing has purged these segments.
         move_aside(&mut disk, retired.drain(..).map(|segment| segment.generation))?;
     }
-    let sealed = segments.iter().map(|segment| sealed(&segment.survey)).collect();
+    let sealed = segments.iter().map(|segment| sealed(&segment.scan)).collect();
     let report = RecoveryReport {
         created: false,
         segments: segments.len() + 1,
@@ -301,10 +323,10 @@ fn mend<S: Storage>(
     };
     let next = outline.next;
     let note = last.note;
-    let short = None;
+    let disk_full = None;
     let buffer = Vec::new();
     let failure = None;
-    let mut log = Log { disk, options, sealed, active, spares, short, next, note, buffer, failure };
+    let mut log = Log { disk, options, sealed, active, spares, disk_full, next, note, buffer, failure };
     log.recycle(&retired)?;
     crash_site("recovery.before-mark");
     log.mark()?;
@@ -314,22 +336,21 @@ fn mend<S: Storage>(
 }
 
 /// Writes headers anew that were read from their copies.
-fn mend_headers<S: Storage>(disk: &mut Disk<S>, segments: &[Segment<S::File>]) -> Result<Vec<String>, StorageError> {
+fn repair_headers<S: Storage>(disk: &mut Disk<S>, segments: &[Segment<S::File>]) -> Result<Vec<String>, StorageError> {
     let mut mended = Vec::new();
     for segment in segments.iter().filter(|segment| segment.from_copy) {
-        let outline = segment.survey.outline.as_ref().expect("a segment with a header has an outline");
+        let outline = segment.scan.outline.as_ref().expect("a segment with a header has an outline");
         write_header(disk, &segment.file, outline.header)?;
         mended.push(segment.file.name.clone());
     }
     Ok(mended)
 }
 
-/// A segment that is no longer written. Of one that cannot be read (and was purged) the size is not known: 0, so
-/// that it will not be used again.
-fn sealed(survey: &SegmentScan) -> Sealed {
-    let header = survey.outline.as_ref().ok().map(|outline| outline.header);
+/// Describes a sealed segment. A purged segment with an unreadable header gets the size 0, so that it is not reused.
+fn sealed(scan: &SegmentScan) -> Sealed {
+    let header = scan.outline.as_ref().ok().map(|outline| outline.header);
     let (first, size) = header.map_or((0, 0), |header| (header.first, header.size));
-    Sealed { generation: survey.generation, first, size }
+    Sealed { generation: scan.generation, first, size }
 }
 
 /// Erases records behind the end of the log, so that no later recovery can find them chained to a record that is
@@ -359,9 +380,9 @@ fn erase_tail<S: Storage>(
     }))
 }
 
-/// Writes zeros over what is lost behind the end of the log. Nothing stood there, and a disk puts another block in the place of one
-/// that it cannot read once all of it is written; the next batches would write parts of it alone, which takes reading.
-fn write_over<S: Storage>(
+/// Overwrites unreadable blocks after the end of the log with zeros. They hold no records. A disk remaps a bad block
+/// when all of it is written, whereas the partial write of a batch would have to read it first.
+fn overwrite_bad_blocks<S: Storage>(
     disk: &mut Disk<S>,
     segment: &Segment<S::File>,
     outline: &Outline,
@@ -380,7 +401,7 @@ fn keep_spares<S: Storage>(
     names: Vec<String>,
 ) -> Result<Vec<String>, StorageError> {
     let mut kept = Vec::new();
-    // Those that were made ahead come last by their names, and are to be used last.
+    // Preallocated spares sort last by name. They go to the front, because the log takes spares from the back.
     for name in names.into_iter().rev() {
         let file = disk.open(name)?;
         let fits = disk.length(&file)? == options.segment_size;

@@ -1,5 +1,4 @@
-//! Small files that are replaced as a whole: after a crash there is the old one or the new one, never a mixture and
-//! never nothing. Knows nothing of what is in them.
+//! Atomic replacement of small files. After a crash, the file has either all of its old or all of its new content.
 
 use std::io::{self, IoSlice};
 
@@ -8,10 +7,10 @@ use crate::error::{Operation, StorageError};
 use crate::sites::crash_site;
 use crate::storage::Storage;
 
-/// What the new content is called until it is complete. Such a file means nothing and may be removed.
+/// The suffix of the temporary file. A leftover file with this suffix can be removed.
 pub const SUFFIX: &str = ".replacing";
 
-/// Gives the file this content, durably: written under another name, synced, renamed, the folder synced.
+/// Durably replaces the file's content: writes and syncs a temporary file, renames it, and syncs the folder.
 pub fn replace<S: Storage>(storage: &mut S, name: &str, content: &[u8]) -> Result<(), StorageError> {
     let mut disk = Disk { storage };
     let temporary = format!("{name}{SUFFIX}");
@@ -32,8 +31,7 @@ pub fn replace<S: Storage>(storage: &mut S, name: &str, content: &[u8]) -> Resul
     Ok(())
 }
 
-/// The file's content, or nothing if there is no such file. One that is longer than `limit` bytes is not read: an
-/// error of kind `FileTooLarge`.
+/// Reads the whole file, or returns `None` if it is missing. A file over `limit` bytes fails with `FileTooLarge`.
 pub fn read<S: Storage>(storage: &mut S, name: &str, limit: u64) -> Result<Option<Vec<u8>>, StorageError> {
     let mut disk = Disk { storage };
     let file = match disk.open(name.to_owned()) {

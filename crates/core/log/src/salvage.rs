@@ -1,8 +1,27 @@
-//! Salvage of a log that recovery refuses: reads its intact records, finds out whether its end is among them, and begins a new log.
-//! Nothing is changed before [`Salvage::replace_log`] is called. It knows no more of records than the log does.
+//! Salvage: reads the intact records of a log that recovery refuses, and starts a new log.
 //!
-//! Invariant: **a salvage erases nothing.** The new log begins in a segment behind all others, which gets its name in one step and
-//! retires them. They are then [set aside](crate::aside). After a crash in between, the next opening does that.
+//! # The problem
+//!
+//! A member can fetch lost entries from its peers, but it must know how much it had acknowledged. Its damaged log may
+//! also hold the last copy of some records. So the member can neither truncate nor delete that log.
+//!
+//! # The rule
+//!
+//! **A salvage erases nothing.** [`salvage`] only reads. It skips the damage, returns every intact record, and reports
+//! whether the end of the log is known ([`KnownEnd`]).
+//!
+//! [`Salvage::replace_log`] then writes a segment with the next generation, whose header retires all older segments.
+//! One rename makes that segment live. The old ones are then [set aside](crate::aside), after a crash by the next open.
+//!
+//! # Example
+//!
+//! Records 1 to 4 are acknowledged. The mark after them holds the user's note, a short summary of the records.
+//!
+//! | damage | records returned | end |
+//! |---|---|---|
+//! | record 2 is corrupt | 1, 3, 4 | [`KnownEnd::Read`] |
+//! | record 4 is corrupt | 1, 2, 3 | [`KnownEnd::Noted`] |
+//! | the file is cut off after record 3 | 1, 2, 3 | [`KnownEnd::Unknown`] |
 
 use std::io::IoSlice;
 
@@ -17,20 +36,20 @@ use crate::format::{
     FileKind, HEADER_BLOCK, RECORD_HEADER_LENGTH, RecordHeader, RecordKind, SegmentHeader, body_checksum,
     generation_of, record_size, segment_name, unfinished_name,
 };
-use crate::load::{load_header_if_there, salt_of_first_record};
-use crate::record::Record;
+use crate::load::{load_header_if_readable, salt_of_first_record};
 use crate::options::LogOptions;
 use crate::reading::record_of;
+use crate::record::Record;
 use crate::sites::crash_site;
 use crate::storage::Storage;
 use crate::tail::Outline;
 use crate::walk::{Link, Stop, intact, next_candidate, note_in, record_at};
 use crate::window::{Content, Window};
 
-/// What is left of a damaged log.
+/// The result of reading a damaged log.
 #[derive(Clone, Debug)]
 pub struct Salvage {
-    /// Whether anything that was acknowledged may have stood behind the last record that can be read.
+    /// Whether acknowledged records may be lost after the last intact one.
     pub end: KnownEnd,
     /// The note behind the last acknowledged record. It is empty if it is lost.
     pub note: Bytes,
@@ -39,60 +58,60 @@ pub struct Salvage {
     salt: u32,
 }
 
-/// What is known of the end of a damaged log.
+/// How well the end of a damaged log is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KnownEnd {
-    /// The last record that was acknowledged is among those that can be read.
+    /// The last acknowledged record is intact.
     Read,
-    /// It is lost, but the note that was written behind it is not.
+    /// The last acknowledged record is lost, but the note after it is intact.
     Noted,
-    /// It may be lost, and nothing tells what it was.
+    /// The last acknowledged record may be lost, and no note describes it.
     Unknown,
 }
 
-/// A segment as far as it can be read at all.
-struct Piece<'a, S: Storage> {
+/// A segment with a usable header.
+struct OpenSegment<'a, S: Storage> {
     header: SegmentHeader,
-    /// Shorter than the header says if the file is.
+    /// The content. It is shorter than `header.size` if the file was truncated.
     window: Window<'a, S>,
 }
 
-/// Shows every intact record, in order. Behind the first damage, others may be lost between any two of them.
+/// Calls `visit` with every intact data record, in order. Records may be missing between any two of them.
 ///
-/// It is meant for a log that [`Log::open`](crate::Log::open) refuses as damaged; of a sound one everything is read as well.
+/// Use it on a log that [`Log::open`](crate::Log::open) refuses as damaged. It also reads an undamaged log.
 ///
 /// # Errors
-/// The storage fails, or a segment is of another program or version.
-pub fn salvage<S: Storage>(storage: &mut S, mut show: impl FnMut(Record)) -> Result<Salvage, OpenError> {
+/// The storage fails.
+pub fn salvage<S: Storage>(storage: &mut S, mut visit: impl FnMut(Record)) -> Result<Salvage, OpenError> {
     let mut disk = Disk { storage };
     let names = disk.list()?;
     let mut generations: Vec<u64> = names.iter().filter_map(|name| generation_of(name)).collect();
     generations.sort_unstable();
-    // The system's cache may hide damage in a segment that an opening has not read past it.
+    // Recovery drops the page cache only for the last two segments. The cache may hide damage in the others.
     for &generation in &generations {
         let file = disk.open(segment_name(generation))?;
         disk.drop_cache(&file)?;
     }
     let oldest = oldest_live(&mut disk, &generations)?;
     let durable = clean_stop::durable(&mut disk.storage, &names);
-    let mut reading = Reading { oldest, durable, ..Reading::default() };
+    let mut scan = Scan { oldest, durable, ..Scan::default() };
     for generation in generations.into_iter().filter(|&generation| generation >= oldest) {
         let file = disk.open(segment_name(generation))?;
-        reading.highest_generation = generation;
+        scan.highest_generation = generation;
         match read(&mut disk, &file, generation)? {
-            Some(piece) => reading.take(piece, &mut show)?,
-            None => reading.take_without_header(&mut disk, &file, &mut show)?,
+            Some(segment) => scan.take(segment, &mut visit)?,
+            None => scan.take_without_header(&mut disk, &file, &mut visit)?,
         }
     }
-    Ok(reading.finish())
+    Ok(scan.finish())
 }
 
-/// The oldest generation that is part of the log, as far as anything that can be read says.
+/// The oldest live generation, according to the readable segment headers and purge records.
 fn oldest_live<S: Storage>(disk: &mut Disk<S>, generations: &[u64]) -> Result<u64, OpenError> {
     let mut oldest = 1;
     for &generation in generations {
         let file = disk.open(segment_name(generation))?;
-        if let Some(Piece { header, mut window }) = read(disk, &file, generation)? {
+        if let Some(OpenSegment { header, mut window }) = read(disk, &file, generation)? {
             oldest = oldest.max(Outline::read(&mut window, header, &mut |_| {})?.oldest());
         }
     }
@@ -104,48 +123,48 @@ fn read<'a, S: Storage>(
     disk: &'a mut Disk<S>,
     file: &'a Named<S::File>,
     generation: u64,
-) -> Result<Option<Piece<'a, S>>, OpenError> {
+) -> Result<Option<OpenSegment<'a, S>>, OpenError> {
     let length = disk.length(file)?;
-    let Ok(head) = load_header_if_there(disk, file, generation, length)? else { return Ok(None) };
+    let Ok(head) = load_header_if_readable(disk, file, generation, length)? else { return Ok(None) };
     let header = head.header;
     if !header.is_possible() || header.size > LogOptions::SEGMENT_SIZE_MAX || header.size < LogOptions::SEGMENT_SIZE_MIN
     {
         return Ok(None);
     }
-    Ok(Some(Piece { header, window: Window::new(disk, file, header.size.min(length)) }))
+    Ok(Some(OpenSegment { header, window: Window::new(disk, file, header.size.min(length)) }))
 }
 
-/// How far the log was read.
+/// The state of a salvage after the segments that it has read so far.
 #[derive(Default)]
-struct Reading {
+struct Scan {
     oldest: u64,
-    /// What the next segment must begin with, while there is no damage: generation, first sequence, chain.
+    /// The generation, first sequence and previous checksum that the next segment's header must have.
     due: Option<(u64, u64, u32)>,
-    /// The last segment ended as the last one of a sound log does.
+    /// The latest segment ends with a mark.
     ended: bool,
-    /// The last segment says that another follows.
+    /// The latest segment ends with a seal, so another must follow.
     sealed: bool,
-    /// The last mark that was found, if it stands behind all records: its sequence and its note.
+    /// The sequence and the note of the latest mark.
     mark: Option<(u64, Vec<u8>)>,
-    /// The highest sequence that anything says was durable.
+    /// The highest sequence that is proven durable.
     durable: u64,
     highest_generation: u64,
     highest_sequence: u64,
-    /// Whether something was lost behind the last record of the user's.
+    /// Whether there is damage after the last intact data record.
     gap_at_end: bool,
     salt: Option<u32>,
 }
 
-impl Reading {
-    /// The newest segment so far has lost its header. Only a mark or a seal then tells where its records end.
+impl Scan {
+    /// Reads a segment that has lost its header. Only a mark or a seal then proves where its records end.
     fn take_without_header<S: Storage>(
         &mut self,
         disk: &mut Disk<S>,
         file: &Named<S::File>,
-        show: &mut dyn FnMut(Record),
+        visit: &mut dyn FnMut(Record),
     ) -> Result<(), StorageError> {
         let generation = self.highest_generation;
-        self.damage();
+        self.record_gap();
         self.ended = false;
         self.mark = None;
         self.salt = self.salt.or(salt_of_first_record(disk, file, generation)?);
@@ -153,15 +172,19 @@ impl Reading {
         let size = disk.length(file)?.min(LogOptions::SEGMENT_SIZE_MAX);
         let header = SegmentHeader::for_search(generation, size, salt);
         let first = HEADER_BLOCK.min(size);
-        self.search(&mut Window::new(disk, file, size), &header, usize::try_from(first).expect("one block"), show)?;
+        self.search(&mut Window::new(disk, file, size), &header, usize::try_from(first).expect("one block"), visit)?;
         if !self.ended && !self.sealed {
-            self.damage();
+            self.record_gap();
         }
         Ok(())
     }
 
-    fn take<S: Storage>(&mut self, piece: Piece<'_, S>, show: &mut dyn FnMut(Record)) -> Result<(), StorageError> {
-        let Piece { header, mut window } = piece;
+    fn take<S: Storage>(
+        &mut self,
+        segment: OpenSegment<'_, S>,
+        visit: &mut dyn FnMut(Record),
+    ) -> Result<(), StorageError> {
+        let OpenSegment { header, mut window } = segment;
         let generation = header.generation;
         self.salt.get_or_insert(header.salt);
         self.durable = self.durable.max(header.durable());
@@ -175,11 +198,11 @@ impl Reading {
             None => generation == self.oldest,
         };
         if !expected || self.ended {
-            self.damage();
+            self.record_gap();
         }
         self.durable = self.durable.max(outline.durable());
-        // A failing disk may give less than just now: the outline of the records that were shown counts.
-        let outline = Outline::read(&mut window, header, &mut |link| self.file(link, show))?;
+        // A failing disk may return less on this second pass. So use the outline of the records that were visited.
+        let outline = Outline::read(&mut window, header, &mut |link| self.visit_record(link, visit))?;
         self.due = Some((generation + 1, outline.next, outline.chain));
         self.ended = false;
         self.sealed = outline.stop == Stop::Sealed;
@@ -187,52 +210,51 @@ impl Reading {
         match outline.stop {
             Stop::Sealed => {}
             Stop::Marked if outline.evidence.durable < outline.next => {
-                self.end(record_at(&mut window, &header, outline.position)?, &header);
+                self.end_at_mark(record_at(&mut window, &header, outline.position)?, &header);
             }
-            // The mark of an earlier end: what should have taken its place never reached the disk.
-            Stop::Marked | Stop::Broken(_) => self.search(&mut window, &header, outline.position, show)?,
+            // A mark here is stale: the batch that should have overwritten it never reached the disk.
+            Stop::Marked | Stop::Broken(_) => self.search(&mut window, &header, outline.position, visit)?,
         }
-        // A shorter file than there should be has lost its end, unless the mark was before that.
+        // A truncated file may have lost records, unless its mark is in the remaining part.
         if (window.length() as u64) < header.size && !self.ended {
-            self.damage();
+            self.record_gap();
         }
         Ok(())
     }
 
-    /// What a roll leaves that died before its seal: nothing was ever written there, and the log ends in the segment
-    /// before.
+    /// Whether this is the empty segment of a roll that crashed before its seal. The log then ends in the previous one.
     fn is_premature(&self, outline: &Outline) -> bool {
         let SegmentHeader { generation, first, .. } = outline.header;
         let behind_a_seal = self.due.map(|(due, next, _)| (due, next + 1));
         !self.sealed && !outline.is_used() && behind_a_seal == Some((generation, first))
     }
 
-    fn damage(&mut self) {
+    fn record_gap(&mut self) {
         self.gap_at_end = true;
     }
 
-    fn file(&mut self, link: &Link<'_>, show: &mut dyn FnMut(Record)) {
+    fn visit_record(&mut self, link: &Link<'_>, visit: &mut dyn FnMut(Record)) {
         self.highest_sequence = self.highest_sequence.max(link.header.sequence);
         if let Some(record) = record_of(link) {
             self.gap_at_end = false;
-            show(record);
+            visit(record);
         }
     }
 
-    /// The bytes begin with a mark.
-    fn end(&mut self, bytes: &[u8], header: &SegmentHeader) {
+    /// Records the mark at the start of `bytes` as the end of the log.
+    fn end_at_mark(&mut self, bytes: &[u8], header: &SegmentHeader) {
         self.ended = true;
         let mark = RecordHeader::decode(bytes, 0, header.generation, header.salt);
         self.mark = mark.and_then(|(mark, _)| Some((mark.sequence, note_in(bytes, header)?)));
     }
 
-    /// Looks behind a break of the chain for records that are whole.
+    /// Searches for intact records after a break in the chain.
     fn search(
         &mut self,
         content: &mut dyn Content,
         header: &SegmentHeader,
         from: usize,
-        show: &mut dyn FnMut(Record),
+        visit: &mut dyn FnMut(Record),
     ) -> Result<(), StorageError> {
         let mut position = from;
         let mut read_to = from;
@@ -245,26 +267,26 @@ impl Reading {
             };
             self.durable = self.durable.max(found.durable);
             if found.kind == RecordKind::Mark {
-                self.end(bytes, header);
+                self.end_at_mark(bytes, header);
             } else if found.sequence > self.highest_sequence {
                 if !found_any {
-                    self.damage();
+                    self.record_gap();
                     found_any = true;
                 }
                 self.ended = false;
-                // What is damaged lies before this: the next segment may follow it without a gap, and must if it is a seal.
+                // The damage precedes this record, so the next segment can continue from here without a gap.
                 self.due = Some((header.generation + 1, found.sequence + 1, checksum));
                 self.sealed = found.kind == RecordKind::Seal;
                 let body = &bytes[RECORD_HEADER_LENGTH..][..found.length as usize];
-                self.file(&Link { offset: position, header: found, body }, show);
+                self.visit_record(&Link { offset: position, header: found, body }, visit);
             }
             position += size;
             read_to = position;
         }
-        // What is lost behind all that could be read may have been the end, unless a mark says that there is nothing.
+        // An unreadable block after the last intact record may hold more records, unless a mark or a seal was found.
         let end_lost = !self.ended && !self.sealed && content.lost().from(read_to).is_some();
         if self.durable > self.highest_sequence || end_lost {
-            self.damage();
+            self.record_gap();
         }
         Ok(())
     }
@@ -272,7 +294,7 @@ impl Reading {
     fn finish(mut self) -> Salvage {
         let marked = self.mark.take().filter(|(sequence, _)| *sequence >= self.durable);
         let note = marked.map_or_else(Bytes::new, |(_, note)| note.into());
-        // A segment that says that another follows, and none does: whatever stood there is gone.
+        // If the last segment is sealed, its successor is lost with all its records.
         let end = if !self.gap_at_end && !self.sealed && self.durable <= self.highest_sequence {
             KnownEnd::Read
         } else if note.is_empty() {
@@ -291,7 +313,8 @@ impl Reading {
 }
 
 impl Salvage {
-    /// Begins a new log with these records, and sets all segments of the damaged one aside. Then the log can be opened again.
+    /// Begins a new log with these records, and sets all segments of the damaged one aside. Then the log can be opened
+    /// again.
     ///
     /// # Errors
     /// The storage fails. The log is then as damaged as before, or replaced.

@@ -1,8 +1,10 @@
-//! Scrubbing of a segment while the log is in use: reads it piece by piece, in little memory, and verifies its checksums. It
-//! changes nothing, and may not know when or how fast it is asked to go on.
+//! Scrubbing: verifies the checksums of a segment while the log is in use. It only reads, one piece per step, so the
+//! caller controls the rate.
 //!
-//! A segment that is no longer the log's may be written to while it is read here: whoever finds damage asks anew, by name,
-//! before believing it.
+//! A segment may be purged and reused during the scrub. So the caller must confirm damage by opening the segment again
+//! by its name.
+//!
+//! The [crate's head](crate) defines the terms generation, chain, seal and mark.
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
@@ -21,7 +23,7 @@ const PIECE: usize = 256 << 10;
 /// The live segments, by their generations, the oldest first.
 ///
 /// # Errors
-/// The storage's own.
+/// The storage fails.
 pub fn segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageError> {
     let mut generations = Vec::new();
     for name in (Disk { storage }).list()? {
@@ -33,18 +35,18 @@ pub fn segments<S: Storage>(storage: &mut S) -> Result<Vec<u64>, StorageError> {
     Ok(generations)
 }
 
-/// What a step came to.
+/// The result of one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// So many bytes were read and are what was written; there are more.
+    /// This number of bytes was read without finding damage. More steps follow.
     Read(usize),
-    /// The segment is whole up to its seal, or up to the last durable record.
+    /// The segment is intact up to its seal, or up to the last durable record.
     Whole,
-    /// It does not hold what was written.
+    /// The segment is corrupt.
     Damaged {
-        /// Where, in bytes.
+        /// The byte offset of the damage.
         offset: u64,
-        /// How that shows.
+        /// The kind of damage.
         fault: Fault,
     },
 }
@@ -56,10 +58,10 @@ pub struct Scrub<F> {
     progress: Result<Progress, Step>,
 }
 
-/// How far a segment was followed; or else its first block says that it is damaged.
+/// The position of a scrub in a segment whose header block is intact.
 struct Progress {
     header: SegmentHeader,
-    /// What was read and not understood yet: less than a record, and where in the file it begins.
+    /// The start of a record that is not completely read yet. `begin` is its offset in the file.
     rest: Vec<u8>,
     begin: u64,
     next: u64,
@@ -67,10 +69,11 @@ struct Progress {
 }
 
 impl<F> Scrub<F> {
-    /// Opens the segment of this generation, to be read from the device. The log may be writing behind the record `durable`.
+    /// Opens a segment and drops its page cache. The scrub stops at the record `durable`, because the log may be
+    /// writing later ones.
     ///
     /// # Errors
-    /// The storage's own; also that there is no such file any more.
+    /// The storage fails, or the file no longer exists.
     pub fn open<S: Storage<File = F>>(
         storage: &mut S,
         generation: u64,
@@ -96,7 +99,7 @@ impl<F> Scrub<F> {
     /// Reads a piece and follows the chain through it.
     ///
     /// # Errors
-    /// The storage's own: what cannot be read is as good as damaged.
+    /// The storage fails. The caller should treat an unreadable segment as damaged.
     pub fn step<S: Storage<File = F>>(&mut self, storage: &mut S) -> Result<Step, StorageError> {
         let progress = match &mut self.progress {
             Err(step) => return Ok(*step),
@@ -124,14 +127,14 @@ impl<F> Scrub<F> {
             None if *next > self.durable.0 => Step::Whole,
             None => Step::Read(count),
             Some(Stop::Sealed) => Step::Whole,
-            // A mark is only ever at the end of the log, and a durable record is due here.
+            // A mark is valid only at the end of the log, but a durable record is expected here.
             Some(Stop::Marked) => Step::Damaged { offset: *begin, fault: Fault::NoRecord },
             Some(Stop::Broken(fault)) => Step::Damaged { offset: *begin, fault },
         })
     }
 }
 
-/// Compares the first block with what its header, or the copy of it, says that it was.
+/// Checks the file's length, and compares its first block with the encoding of `header`.
 fn begin<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,
@@ -151,7 +154,7 @@ fn begin<S: Storage>(
     Ok(Ok(Progress { header, rest: Vec::new(), begin: HEADER_BLOCK, next, chain }))
 }
 
-/// Whether a record that begins here is there as a whole, or cannot be one.
+/// Whether `bytes` are enough for a decision: they start with a complete record or with an invalid header.
 fn holds_whole(bytes: &[u8], header: &SegmentHeader) -> bool {
     if bytes.len() < RECORD_HEADER_LENGTH {
         return false;
@@ -168,7 +171,7 @@ mod tests {
     use crate::memory::MemoryStorage;
     use crate::{Append, Log, LogOptions};
 
-    /// The last record of that log: 40 of the user, and 3 seals.
+    /// The last sequence in the log of `written`: 40 data records and 3 seals.
     const DURABLE: Sequence = Sequence(43);
 
     /// A log of several segments, closed.
@@ -211,7 +214,7 @@ mod tests {
                     assert!(behind < 1100, "byte {at} was found at {offset}");
                     found += 1;
                 }
-                // Behind the seal there is nothing that was written.
+                // The space after the seal is unused.
                 step => assert!(step == Step::Whole && at > length - 2000, "byte {at}: {step:?}"),
             }
             storage.edit(&name, |bytes| bytes[at] ^= 0x20);

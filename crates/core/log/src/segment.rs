@@ -1,5 +1,6 @@
-//! Segment files as the running log handles them: the one being written, the full ones, and how a new one is made.
-//! Decides nothing about records.
+//! The segment files of an open log: the active one, the sealed ones, and the crash-safe creation of new ones.
+//!
+//! The [crate's head](crate) defines the terms generation, seal and spare.
 
 use std::io::IoSlice;
 
@@ -31,7 +32,7 @@ pub(crate) struct Sealed {
     pub(crate) size: u64,
 }
 
-/// Makes a segment of a spare or anew. The file gets the name of a live segment only when its header is durable.
+/// Makes a segment from a spare or a new file. The file gets its live name only after its header is durable.
 pub(crate) fn make_segment<S: Storage>(
     disk: &mut Disk<S>,
     header: SegmentHeader,
@@ -55,16 +56,15 @@ pub(crate) fn make_segment<S: Storage>(
     Ok(Active { file, header, position: HEADER_BLOCK, written, chain: header.chain() })
 }
 
-/// Makes a segment ahead, for the time when there is no space for one. Gives its name, which holds the number.
+/// Preallocates a spare for the reserve. Returns its file name, which is derived from `number`.
 pub(crate) fn make_spare<S: Storage>(disk: &mut Disk<S>, number: u64, size: u64) -> Result<String, StorageError> {
     let generation = reserve_generation(number);
     let file = disk.create(unfinished_name(generation))?;
     crash_site("log.reserve.after-create");
-    // Durable with its length before it counts, and its space taken: nothing that is written to it later finds the disk
-    // full.
+    // The allocation is durable before the file becomes a spare, so later writes to it cannot find the disk full.
     let made = disk.allocate(&file, size).and_then(|()| disk.sync(&file));
     if let Err(failure) = made {
-        give_back(disk, file);
+        discard(disk, file);
         return Err(failure);
     }
     crash_site("log.reserve.before-rename");
@@ -84,14 +84,14 @@ fn new_file<S: Storage>(disk: &mut Disk<S>, header: SegmentHeader) -> Result<Nam
     match made {
         Ok(()) => Ok(file),
         Err(failure) => {
-            give_back(disk, file);
+            discard(disk, file);
             Err(failure)
         }
     }
 }
 
-/// Gives back what an unfinished file took of a full disk. If even that fails, the next open removes it.
-fn give_back<S: Storage>(disk: &mut Disk<S>, file: Named<S::File>) {
+/// Removes an unfinished file to free its space. If the removal fails, the next open removes the file.
+fn discard<S: Storage>(disk: &mut Disk<S>, file: Named<S::File>) {
     let Named { name, file } = file;
     drop(file);
     let _ = disk.remove(&name);
@@ -109,8 +109,8 @@ pub(crate) fn write_header<S: Storage>(
     Ok(())
 }
 
-/// Whether a segment could not be made for want of space, at a point where nothing refers to it yet.
-pub(crate) fn unmade_for_space(failure: &StorageError) -> bool {
+/// Whether creating a segment failed on a full disk before its rename, so that the log is unaffected.
+pub(crate) fn failed_for_lack_of_space(failure: &StorageError) -> bool {
     let before_its_name =
         matches!(failure.operation, Operation::Create | Operation::Allocate | Operation::Write | Operation::Sync);
     before_its_name && failure.is_full()

@@ -1,26 +1,25 @@
-//! Crash sites: places where a process can be told to die at once, for the trial of what a crash leaves behind.
+//! Crash sites: named points in the code at which a test can kill the process.
 //!
-//! `crash_site("log.append.before-sync")` stands between two steps that a crash may come between. A process that was
-//! told of that site (by [`VARIABLE`] in its environment, or by [`arm`]) kills itself there with SIGKILL: nothing is
-//! flushed, nothing is unwound, nobody is told but standard error. In a build without debug assertions, such as every
-//! release, the question is an empty function, and neither the variable nor the list is in the program.
+//! A call such as `crash_site("log.append.before-sync")` separates two steps. A test arms one site, through
+//! [`VARIABLE`] or [`arm`]. At that site, the process prints a line to standard error and sends itself SIGKILL, so it
+//! neither flushes nor unwinds. Without debug assertions, `crash_site` is empty, and the binary has neither the
+//! variable nor the list.
 //!
-//! The list has the sites of the rooms above as well: here is the one place that all of them know. It may not know what
-//! becomes of a process that died.
+//! The list includes the sites of higher crates, because all of them depend on this one.
 
-/// A place where a process can be told to die.
+/// A point in the code at which a test can kill the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashSite {
-    /// Its name, as in the code: what is being done, and where in it.
+    /// The argument of `crash_site`: the operation, then the step.
     pub name: &'static str,
-    /// What has just been done or is about to be.
+    /// A description of the state at this point.
     pub when: &'static str,
 }
 
-/// Names the site at which this process is to die: `NAME`, or `NAME:N` for the N-th time that it comes there.
+/// The environment variable that arms a site: `NAME`, or `NAME:N` to die at the N-th visit.
 pub const VARIABLE: &str = "CONCLAVE_CRASH_AT";
 
-/// The process dies here if it was told to.
+/// Does nothing in a build without debug assertions.
 #[cfg(not(debug_assertions))]
 #[inline(always)]
 pub const fn crash_site(_name: &str) {}
@@ -38,30 +37,30 @@ mod armed {
 
     use super::{CRASH_SITES, VARIABLE};
 
-    /// Where to die, and how often the process comes there until then.
+    /// The armed site, and the number of visits left until the process dies.
     struct Armed {
         name: String,
         times: u32,
     }
 
-    enum Order {
-        /// The environment was not looked at yet.
+    enum Plan {
+        /// The environment variable has not been read yet.
         Unread,
-        Live,
+        Disarmed,
         Die(Armed),
     }
 
-    static ORDER: Mutex<Order> = Mutex::new(Order::Unread);
-    /// There is no order to die, so that a process without one, and the simulator's many threads, only read this.
-    static LIVES: AtomicBool = AtomicBool::new(false);
+    static PLAN: Mutex<Plan> = Mutex::new(Plan::Unread);
+    /// True if no site is armed. This fast path keeps the simulator's threads from contending for the mutex.
+    static IS_DISARMED: AtomicBool = AtomicBool::new(false);
 
-    /// The process dies here if it was told to.
+    /// Kills the process if this site is armed.
     pub fn crash_site(name: &'static str) {
-        if LIVES.load(Ordering::Relaxed) {
+        if IS_DISARMED.load(Ordering::Relaxed) {
             return;
         }
-        let mut order = read_order();
-        let Order::Die(armed) = &mut *order else { return };
+        let mut plan = lock_plan();
+        let Plan::Die(armed) = &mut *plan else { return };
         if armed.name == name {
             armed.times -= 1;
             if armed.times == 0 {
@@ -70,36 +69,35 @@ mod armed {
         }
     }
 
-    /// Tells this process to die at a site: `NAME`, or `NAME:N` for the N-th time that it comes there from now on. The
-    /// newest order counts.
+    /// Arms a site: `NAME`, or `NAME:N` to die at the N-th visit from now. Replaces the site that was armed before.
     ///
     /// # Errors
-    /// A sentence, if there is no such site or the number is none.
+    /// The site is unknown, or N is not a positive number.
     pub fn arm(text: &str) -> Result<(), String> {
         let armed = parse(text)?;
-        *read_order() = Order::Die(armed);
-        LIVES.store(false, Ordering::Relaxed);
+        *lock_plan() = Plan::Die(armed);
+        IS_DISARMED.store(false, Ordering::Relaxed);
         Ok(())
     }
 
-    /// The order, with the environment looked at.
-    fn read_order() -> MutexGuard<'static, Order> {
-        let mut order = ORDER.lock().expect("no holder of the order panics");
-        if let Order::Unread = *order {
-            *order = match std::env::var(VARIABLE) {
+    /// Locks the crash plan. The first call reads it from the environment.
+    fn lock_plan() -> MutexGuard<'static, Plan> {
+        let mut plan = PLAN.lock().expect("no holder of the crash plan panics");
+        if let Plan::Unread = *plan {
+            *plan = match std::env::var(VARIABLE) {
                 Ok(text) => match parse(&text) {
-                    Ok(armed) => Order::Die(armed),
-                    // A trial that misspells its site must not pass for one in which nothing happened.
+                    Ok(armed) => Plan::Die(armed),
+                    // A test that misspells its site must fail, instead of passing without a crash.
                     Err(problem) => {
-                        tell(&format!("{VARIABLE}: {problem}\n"));
+                        print_to_stderr(&format!("{VARIABLE}: {problem}\n"));
                         std::process::exit(2);
                     }
                 },
-                Err(_) => Order::Live,
+                Err(_) => Plan::Disarmed,
             };
-            LIVES.store(matches!(*order, Order::Live), Ordering::Relaxed);
+            IS_DISARMED.store(matches!(*plan, Plan::Disarmed), Ordering::Relaxed);
         }
-        order
+        plan
     }
 
     fn parse(text: &str) -> Result<Armed, String> {
@@ -113,16 +111,16 @@ mod armed {
     }
 
     fn die(name: &str) -> ! {
-        tell(&format!("died at the crash site {name}\n"));
-        // It cannot fail: every process may signal itself. Until the signal is there this thread goes no further.
+        print_to_stderr(&format!("died at the crash site {name}\n"));
+        // A process may always signal itself. This thread parks until the signal arrives.
         let _ = kill_process(getpid(), Signal::KILL);
         loop {
             std::thread::park();
         }
     }
 
-    fn tell(line: &str) {
-        // Standard error may be closed, and then nobody wants to know.
+    fn print_to_stderr(line: &str) {
+        // Standard error may be closed, and there is no other place to report that.
         let _ = std::io::stderr().write_all(line.as_bytes());
     }
 
@@ -135,7 +133,7 @@ mod armed {
         }
 
         #[test]
-        fn an_order_names_a_site_and_how_often() {
+        fn a_site_is_parsed_with_its_visit_count() {
             assert_eq!(check("log.append.before-sync"), Ok(("log.append.before-sync".to_owned(), 1)));
             assert_eq!(check("log.append.before-sync:7"), Ok(("log.append.before-sync".to_owned(), 7)));
             assert_eq!(check("log.attic"), Err("there is no crash site log.attic".to_owned()));
@@ -151,7 +149,7 @@ const fn site(name: &'static str, when: &'static str) -> CrashSite {
     CrashSite { name, when }
 }
 
-/// All of them, in the order of what a member does.
+/// All crash sites, grouped by operation and in the order of its steps.
 pub const CRASH_SITES: &[CrashSite] = &[
     site("identity.before-claim", "the log is made, nothing says yet whose folder it is"),
     site("replace.before-write", "a small file (identity, acquaintances) is to be written under another name"),

@@ -1,15 +1,15 @@
-//! Storage interface, the log's only access to the file system: one folder of flat files. It knows nothing of segments or records.
+//! The storage interface, which is the log's only access to the file system: one flat folder of files.
 //!
-//! Whoever implements it decides what a crash keeps; the log relies on no more than what is written here.
+//! The log relies only on the crash guarantees that are documented here.
 
 use std::io::{self, IoSlice};
 
 /// A folder of files, addressed by plain names (no separators).
 ///
-/// What a crash may do to things that were not yet made durable:
-/// - content written but not followed by [`sync`](Storage::sync) of that file is kept in any part, in any order;
-/// - creations, renames and removals not followed by [`sync_folder`](Storage::sync_folder) happened or did not, each
-///   for itself. A rename is atomic: its target is the old or the new file, never nothing.
+/// A crash affects unsynced changes as follows:
+/// - Any parts of the writes since the file's last [`sync`](Storage::sync) may survive, regardless of their order.
+/// - Each creation, rename and removal since the last [`sync_folder`](Storage::sync_folder) may survive or not. A
+///   rename is atomic: its target is the old or the new file, and is never missing.
 pub trait Storage: Send {
     /// An open file. It stays valid when the file is renamed, and is closed when dropped.
     type File: Send;
@@ -31,26 +31,27 @@ pub trait Storage: Send {
     /// full. New bytes read as zeros.
     fn allocate(&mut self, file: &Self::File, length: u64) -> io::Result<()>;
 
-    /// Cuts the file to `length` bytes; what stood behind is gone.
+    /// Truncates the file to `length` bytes.
     fn truncate(&mut self, file: &Self::File, length: u64) -> io::Result<()>;
 
-    /// How many bytes can still be had, as far as the system says: for a look ahead, not for promises.
+    /// An estimate of the free space, in bytes. A later allocation may still fail.
     fn room(&mut self) -> io::Result<u64>;
 
     /// Fills the whole buffer from `offset`; fails with `UnexpectedEof` if the file ends before.
     fn read_at(&mut self, file: &Self::File, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
 
-    /// Writes all parts, one behind the other, from `offset`. After an error any part of it may have been written.
+    /// Writes the parts contiguously from `offset`. After an error, any of the bytes may have been written.
     fn write_at(&mut self, file: &Self::File, offset: u64, parts: &[IoSlice<'_>]) -> io::Result<()>;
 
     /// Returns when all that was written to the file, and its length, would survive a loss of power.
     fn sync(&mut self, file: &Self::File) -> io::Result<()>;
 
-    /// Makes later reads of what lies before `end` come from the device, but for the page in which `end` lies: what a cache
-    /// holds after a failed sync in an earlier life of the process may never have reached it. Call after [`sync`](Storage::sync).
+    /// Drops the cached pages that lie wholly before the offset `end`, so that later reads come from the device. After
+    /// a failed sync, even in an earlier process, the cache may differ from the device. Call [`sync`](Storage::sync)
+    /// first.
     fn drop_cache(&mut self, file: &Self::File, end: u64) -> io::Result<()>;
 
-    /// Gives the file another name, replacing whatever has it.
+    /// Renames the file, and replaces any file named `to`.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 
     /// Removes the file.
@@ -60,7 +61,6 @@ pub trait Storage: Send {
     fn sync_folder(&mut self) -> io::Result<()>;
 }
 
-/// Who borrows a storage can hand it on.
 impl<S: Storage> Storage for &mut S {
     type File = S::File;
 

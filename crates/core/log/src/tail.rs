@@ -1,5 +1,33 @@
-//! Tail check: finds the end of the log, and tells a torn write from corruption. Recovery acts on it, the inspector reports
-//! it. The rule is told in the crate's head.
+//! The tail check: finds the end of the log, and distinguishes a torn write from corruption. Recovery acts on the
+//! verdict, and the inspector reports it.
+//!
+//! # The problem
+//!
+//! Both faults break the chain of records. A torn write was never acknowledged, so truncating it is safe. Truncating at
+//! a corrupt record would silently drop acknowledged votes and entries.
+//!
+//! # The rule
+//!
+//! Follow the chain until it breaks where record `n` is expected, then search the rest of the log. Each intact record
+//! header, mark and segment header proves some sequence durable, and so does the file `last-stop`.
+//!
+//! - If `n` or a later record is proven durable, the log is damaged.
+//! - It is also damaged if a crash cannot explain the rest: an unreadable block, or a later segment that was used.
+//! - Otherwise `n` belongs to a batch whose sync had not returned, and the log ends before `n`.
+//!
+//! # Example
+//!
+//! ```text
+//! [7] [8 broken] [9 durable=7]                   torn: 8 and 9 are one batch, and its sync is not proven
+//! [7] [8 broken] [9 durable=8]                   damaged: 9 was written after the sync of 8
+//! [7] [8 broken] [9 durable=7] [mark durable=9]  damaged: the mark was written after the sync of both
+//! ```
+//!
+//! # Limits
+//!
+//! Only the mark proves the last batch durable. It survives the death of the process, but reaches the disk only with
+//! the kernel's write-back. Until then, a power loss together with damage to that batch looks like a torn tail. So does
+//! a zeroed block that held the mark and the last records, unless [`Log::stop`](crate::Log::stop) recorded them.
 
 use crate::error::{OpenError, StorageError};
 use crate::format::{Fault, SegmentHeader, segment_name};
@@ -7,35 +35,35 @@ use crate::record::Sequence;
 use crate::walk::{Cursor, Evidence, Link, Stop, purged_before};
 use crate::window::Content;
 
-/// What of a segment's content matters for the verdict.
+/// The facts about one segment that the verdict needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outline {
     pub(crate) header: SegmentHeader,
-    /// Where its chain ends.
+    /// The byte offset at which the chain ends.
     pub(crate) position: usize,
-    /// The sequence due there.
+    /// The sequence expected at that offset.
     pub(crate) next: u64,
     /// Checksum of its last header.
     pub(crate) chain: u32,
-    /// How it ends.
+    /// The reason why the chain ends.
     pub(crate) stop: Stop,
-    /// What stands behind the end. Nothing is looked for behind a seal.
+    /// The intact headers after the end. The space after a seal is not searched.
     pub(crate) evidence: Evidence,
-    /// Behind this place there are only zeros. Not known of a sealed segment.
+    /// The offset from which the file holds only zeros. It is 0 for a sealed segment.
     pub(crate) written: usize,
-    /// The highest sequence that anything in this segment says was durable.
+    /// The highest sequence that a header in this segment proves durable.
     durable: u64,
-    /// The oldest live generation, as far as this segment knows.
+    /// The oldest live generation, according to this segment's header and purge records.
     oldest: u64,
 }
 
 impl Outline {
-    /// Reads a whole segment, showing each record of its chain. Of what is lost of it nobody knows what it was: a chain that ends
-    /// before that ends there.
+    /// Reads a whole segment, and calls `visit` with each record of its chain. If an unreadable block follows a break,
+    /// the fault is [`Fault::Lost`], because that block may hold records.
     pub(crate) fn read(
         content: &mut dyn Content,
         header: SegmentHeader,
-        show: &mut dyn FnMut(&Link<'_>),
+        visit: &mut dyn FnMut(&Link<'_>),
     ) -> Result<Outline, StorageError> {
         let mut durable = header.durable();
         let mut oldest = header.oldest;
@@ -43,7 +71,7 @@ impl Outline {
         let stop = cursor.follow(content, &header, &mut |link| {
             durable = durable.max(link.header.durable);
             oldest = oldest.max(purged_before(link).unwrap_or(0));
-            show(link);
+            visit(link);
             true
         })?;
         let Cursor { position, next, chain } = cursor;
@@ -60,17 +88,15 @@ impl Outline {
         Ok(Outline { header, position, next, chain, stop, evidence, written, durable, oldest })
     }
 
-    /// The highest sequence that anything in this segment says was durable.
     pub(crate) fn durable(&self) -> u64 {
         self.durable
     }
 
-    /// The oldest live generation, as far as this segment knows.
     pub(crate) fn oldest(&self) -> u64 {
         self.oldest
     }
 
-    /// Whether anything was ever appended to it.
+    /// Whether a record was ever appended to the segment.
     pub(crate) fn is_used(&self) -> bool {
         self.next > self.header.first || self.evidence.records > 0
     }
@@ -84,40 +110,40 @@ pub(crate) struct SegmentScan {
     pub(crate) outline: Result<Outline, Fault>,
 }
 
-/// Which of the surveyed segments are the log.
+/// The live segments, as indexes into the list of scans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
-    /// Those before this position were purged.
+    /// The first live segment. Earlier ones are purged.
     pub(crate) begin: usize,
-    /// The log ends in this one. Those behind it (at most one) hold nothing.
+    /// The last live segment. At most one empty segment follows.
     pub(crate) end: usize,
 }
 
-/// Judges segments given in ascending order of their generations. Those before `purged` are known to be given back, whatever
-/// the segments say. The records up to `durable` are known to be acknowledged.
-pub(crate) fn verdict(surveys: &[&SegmentScan], purged: u64, durable: u64) -> Result<Extent, OpenError> {
-    let oldest = surveys.iter().filter_map(|survey| survey.outline.as_ref().ok()).map(|outline| outline.oldest).max();
+/// Finds the live segments among `scans`, which ascend by generation, or returns the damage. The caller knows that
+/// generations before `purged` are purged, and that records up to `durable` are acknowledged.
+pub(crate) fn verdict(scans: &[&SegmentScan], purged: u64, durable: u64) -> Result<Extent, OpenError> {
+    let oldest = scans.iter().filter_map(|scan| scan.outline.as_ref().ok()).map(|outline| outline.oldest).max();
     let oldest = oldest.unwrap_or(1).max(purged);
-    let begin = surveys.iter().take_while(|survey| survey.generation < oldest).count();
-    let live = &surveys[begin..];
+    let begin = scans.iter().take_while(|scan| scan.generation < oldest).count();
+    let live = &scans[begin..];
     let outlines = readable(live)?;
     let end = find_end(live, &outlines, oldest).map_err(|error| match error {
-        // A damaged or lost end hides the purges in it, so segments that were given back seem to be missing.
+        // Damage at the end can hide purge records, so purged segments seem to be missing. Report the cause.
         OpenError::MissingSegment { .. } => damage_at_end(live, &outlines).unwrap_or(error),
         error => error,
     })?;
-    judge(&live[end].file, outlines[end], &outlines[end + 1..], durable)?;
+    check_tail(&live[end].file, outlines[end], &outlines[end + 1..], durable)?;
     Ok(Extent { begin, end: begin + end })
 }
 
 fn readable<'a>(live: &[&'a SegmentScan]) -> Result<Vec<&'a Outline>, OpenError> {
     let mut outlines: Vec<&Outline> = Vec::with_capacity(live.len());
-    for survey in live {
-        match &survey.outline {
+    for scan in live {
+        match &scan.outline {
             Ok(outline) => outlines.push(outline),
             Err(fault) => {
-                let due = outlines.last().map(|before| before.next);
-                return Err(damaged(&survey.file, 0, due, *fault, None));
+                let expected = outlines.last().map(|before| before.next);
+                return Err(damaged(&scan.file, 0, expected, *fault, None));
             }
         }
     }
@@ -126,43 +152,43 @@ fn readable<'a>(live: &[&'a SegmentScan]) -> Result<Vec<&'a Outline>, OpenError>
 
 /// The segment in which the log ends: the first whose chain does not end with a seal.
 fn find_end(live: &[&SegmentScan], outlines: &[&Outline], oldest: u64) -> Result<usize, OpenError> {
-    // What the next segment must begin with: a sequence and the checksum of a seal. The oldest live segment need not
-    // be the first ever, and then its predecessor is gone.
+    // The first sequence and the seal checksum that the next header must have. They are unknown for the oldest live
+    // segment if its predecessor is purged.
     let mut link = (oldest == 1).then_some((1, 0));
-    let mut due = oldest;
-    for (position, (survey, outline)) in live.iter().zip(outlines).enumerate() {
+    let mut expected = oldest;
+    for (position, (scan, outline)) in live.iter().zip(outlines).enumerate() {
         let header = outline.header;
-        if header.generation != due {
-            return Err(OpenError::MissingSegment { file: segment_name(due) });
+        if header.generation != expected {
+            return Err(OpenError::MissingSegment { file: segment_name(expected) });
         }
         if let Some((first, previous)) = link
             && (header.first, header.previous) != (first, previous)
         {
-            return Err(damaged(&survey.file, 0, Some(first), Fault::Unlinked, None));
+            return Err(damaged(&scan.file, 0, Some(first), Fault::Unlinked, None));
         }
         if outline.stop != Stop::Sealed {
             return Ok(position);
         }
         link = Some((outline.next, outline.chain));
-        due += 1;
+        expected += 1;
     }
-    Err(OpenError::MissingSegment { file: segment_name(due) })
+    Err(OpenError::MissingSegment { file: segment_name(expected) })
 }
 
-/// What is wrong with the end of the log, if anything is: the first segment without a seal is damaged, or there is none.
+/// Returns an error if the first unsealed segment is damaged, or if all segments are sealed.
 fn damage_at_end(live: &[&SegmentScan], outlines: &[&Outline]) -> Option<OpenError> {
     let Some(end) = outlines.iter().position(|outline| outline.stop != Stop::Sealed) else {
         return Some(OpenError::MissingSegment { file: segment_name(outlines.last()?.header.generation + 1) });
     };
-    judge(&live[end].file, outlines[end], &outlines[end + 1..], 0).err()
+    check_tail(&live[end].file, outlines[end], &outlines[end + 1..], 0).err()
 }
 
-/// An error if the record due at the end was acknowledged, as far as anything behind it tells.
-fn judge(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result<(), OpenError> {
+/// Applies the rule in this file's head to the segment `end`. `behind` are the segments after it.
+fn check_tail(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result<(), OpenError> {
     let durable = behind.iter().map(|outline| outline.durable).fold(end.evidence.durable.max(durable), u64::max);
     let acknowledged = durable >= end.next;
     let lost = matches!(end.stop, Stop::Broken(Fault::Lost { .. }));
-    // A roll that was interrupted leaves one successor without a record. Anything else was used. What a crash leaves can be read.
+    // An interrupted roll leaves at most one successor, which is empty. A crash leaves no unreadable block.
     if !acknowledged && !lost && behind.len() <= 1 && !behind.iter().any(|outline| outline.is_used()) {
         return Ok(());
     }
@@ -171,8 +197,8 @@ fn judge(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result
         Stop::Marked | Stop::Sealed => Fault::NoRecord,
     };
     let intact = end.evidence.intact.or(behind.first().map(|outline| outline.header.first));
-    let due = (acknowledged || !lost).then_some(end.next);
-    Err(damaged(file, end.position as u64, due, fault, intact))
+    let expected = (acknowledged || !lost).then_some(end.next);
+    Err(damaged(file, end.position as u64, expected, fault, intact))
 }
 
 fn damaged(file: &str, offset: u64, sequence: Option<u64>, fault: Fault, intact: Option<u64>) -> OpenError {

@@ -37,7 +37,7 @@ fn written(records: &[Append<'_>]) -> Vec<u8> {
     bytes
 }
 
-/// How many records are read, and how that ends.
+/// The number of records in the chain, and the reason why it ends.
 fn walk(bytes: &[u8]) -> (usize, Stop) {
     let mut walk = Walk::new(bytes, segment());
     let records = walk.by_ref().count();
@@ -102,7 +102,7 @@ fn a_record_written_behind_another_predecessor_is_not_read() {
 }
 
 #[test]
-fn what_stands_behind_a_break_is_found_wherever_it_stands() {
+fn all_intact_headers_after_a_break_are_found() {
     let mut bytes = filled(&[b"first", b"second", b"third"]);
     let header = segment();
     let end = HEADER_BLOCK_LENGTH + 3 * 56;

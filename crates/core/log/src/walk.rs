@@ -1,5 +1,7 @@
-//! Reading one segment's bytes: the chain of its records, and what stands behind the place where the chain breaks.
-//! Shared by recovery, which decides, and the inspector, which only tells.
+//! Parses the records of one segment. Follows their *chain*, in which each header has the checksum of the previous one,
+//! and searches for intact headers after a break.
+//!
+//! The [crate's head](crate) defines the terms sequence, generation, seal and mark.
 
 use crate::error::StorageError;
 use crate::format::{
@@ -12,11 +14,11 @@ use crate::zeros;
 /// How the chain of a segment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// With a seal: the next segment goes on.
+    /// With a seal: the log continues in the next segment.
     Sealed,
     /// With a mark: everything before it was acknowledged.
     Marked,
-    /// With something that is no next record: a torn write, damage, or space not yet used.
+    /// With bytes that are not the next record: a torn write, damage, or unused space.
     Broken(Fault),
 }
 
@@ -30,8 +32,9 @@ pub(crate) struct Link<'a> {
 
 /// Follows the chain of one segment.
 ///
-/// Invariants: `position` is a multiple of 8 (within the segment, too); everything before it was intact and chained; `next` is the sequence due
-/// there, `chain` the checksum that the header there must name.
+/// Invariants:
+/// - `position` is a multiple of 8, also as an offset in the segment. All records before it are intact and chained.
+/// - The header at `position` must have the sequence `next` and the previous checksum `chain`.
 pub(crate) struct Walk<'a> {
     bytes: &'a [u8],
     header: SegmentHeader,
@@ -48,12 +51,12 @@ impl<'a> Walk<'a> {
         Walk { bytes, header, position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain(), stop: None }
     }
 
-    /// Goes on where another walk through the same segment ended, with bytes from there on.
+    /// Continues an earlier walk. `bytes` start at the offset where that walk ended.
     pub(crate) fn resume(bytes: &'a [u8], header: SegmentHeader, next: u64, chain: u32) -> Walk<'a> {
         Walk { bytes, header, position: 0, next, chain, stop: None }
     }
 
-    /// Reads what stands at the position: a record, or the reason why none does.
+    /// Parses the record at `position`. Returns it with its header's checksum and its end offset.
     fn read(&self) -> Result<(Link<'a>, u32, usize), Stop> {
         let SegmentHeader { generation, salt, .. } = self.header;
         let (header, checksum) =
@@ -111,7 +114,7 @@ impl<'a> Iterator for Walk<'a> {
     }
 }
 
-/// A place in the chain of a segment that need not be in memory. The fields mean what those of [`Walk`] do.
+/// A position in the chain of a segment that is read on demand. See [`Walk`] for the fields.
 pub(crate) struct Cursor {
     pub(crate) position: usize,
     pub(crate) next: u64,
@@ -124,16 +127,16 @@ impl Cursor {
         Cursor { position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain() }
     }
 
-    /// Shows records as long as `show` returns true. Gives the end of the chain, if it was reached.
+    /// Visits records while `visit` returns true. Returns how the chain ends, if its end was reached.
     pub(crate) fn follow(
         &mut self,
         content: &mut dyn Content,
         header: &SegmentHeader,
-        show: &mut dyn FnMut(&Link<'_>) -> bool,
+        visit: &mut dyn FnMut(&Link<'_>) -> bool,
     ) -> Result<Option<Stop>, StorageError> {
         loop {
             let mut walk = Walk::resume(record_at(content, header, self.position)?, *header, self.next, self.chain);
-            let goes_on = walk.next().is_some_and(|link| show(&Link { offset: self.position, ..link }));
+            let goes_on = walk.next().is_some_and(|link| visit(&Link { offset: self.position, ..link }));
             *self = Cursor { position: self.position + walk.position, next: walk.next, chain: walk.chain };
             if !goes_on || walk.stop.is_some() {
                 return Ok(walk.stop);
@@ -142,7 +145,7 @@ impl Cursor {
     }
 }
 
-/// The bytes from this place on, with the whole record if an intact header stands there.
+/// The bytes from `position` on. If they start with an intact header, they include the whole record.
 pub(crate) fn record_at<'a>(
     content: &'a mut dyn Content,
     header: &SegmentHeader,
@@ -150,13 +153,13 @@ pub(crate) fn record_at<'a>(
 ) -> Result<&'a [u8], StorageError> {
     let bytes = content.at(position, RECORD_HEADER_LENGTH)?;
     let claimed = if bytes.len() < RECORD_HEADER_LENGTH { 0 } else { record_size(u64::from(u32_at(bytes, 4))) };
-    // Only a length with a valid checksum may take memory.
+    // Verify the header first, so that a corrupt length cannot cause a large allocation.
     let lacks =
         claimed > bytes.len() as u64 && RecordHeader::decode(bytes, 0, header.generation, header.salt).is_some();
     content.at(position, if lacks { usize::try_from(claimed).unwrap_or(usize::MAX) } else { RECORD_HEADER_LENGTH })
 }
 
-/// The record with which the bytes begin if it is whole, the checksum of its header, and its size.
+/// If `bytes` start with an intact record, returns its header, that header's checksum, and the record's size.
 pub(crate) fn intact(bytes: &[u8], header: &SegmentHeader) -> Option<(RecordHeader, u32, usize)> {
     let (found, checksum) = RecordHeader::decode(bytes, 0, header.generation, header.salt)?;
     let size = usize::try_from(record_size(u64::from(found.length))).ok()?;
@@ -164,7 +167,7 @@ pub(crate) fn intact(bytes: &[u8], header: &SegmentHeader) -> Option<(RecordHead
     (found.body == body_checksum(header.salt, &[body])).then_some((found, checksum, size))
 }
 
-/// The next offset at which an intact header stands, or at which the bytes are too short to tell.
+/// The next offset with an intact header, or with too few bytes left for one.
 pub(crate) fn next_candidate(bytes: &[u8], header: &SegmentHeader) -> usize {
     let mut offset = ALIGNMENT;
     while offset + RECORD_HEADER_LENGTH <= bytes.len()
@@ -186,26 +189,26 @@ pub(crate) fn note_in(bytes: &[u8], header: &SegmentHeader) -> Option<Vec<u8>> {
     intact.then(|| padded[..length].to_vec())
 }
 
-/// The generation a purge record retires everything before.
+/// For a purge record, the oldest generation that stays live.
 pub(crate) fn purged_before(link: &Link<'_>) -> Option<u64> {
     (link.header.kind == RecordKind::Purge).then(|| u64_at(link.body, 0))
 }
 
-/// What intact headers of a segment's generation stand behind the place where its chain broke.
+/// A summary of the intact headers that follow a break in a segment's chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Evidence {
-    /// The highest sequence that any of them says was durable.
+    /// The highest sequence that one of the headers proves durable.
     pub(crate) durable: u64,
     /// The lowest sequence among the records (not marks).
     pub(crate) intact: Option<u64>,
     /// How many records (not marks) there are.
     pub(crate) records: usize,
-    /// Where the last of all, marks included, ends; where the search began if there is none. Never beyond the segment.
+    /// The end offset of the last record or mark, at most the segment's length. Without any, the start of the search.
     pub(crate) end: usize,
 }
 
 impl Evidence {
-    /// Looks at every place from `from` on where a record could stand. Also gives the place behind which there are only zeros.
+    /// Searches every aligned offset from `from` on. Also returns the offset from which the file holds only zeros.
     pub(crate) fn behind(
         content: &mut dyn Content,
         header: &SegmentHeader,

@@ -1,23 +1,23 @@
-//! A window on a segment file: it holds one piece or one record in memory, however large the file is. It decides nothing.
+//! A sliding read buffer over a segment file. It holds one piece or one record in memory, however large the file is.
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;
 use crate::storage::Storage;
-use crate::unreadable::{BLOCK, Lost, read_what_is_there};
+use crate::unreadable::{BLOCK, Lost, read_around_bad_blocks};
 use crate::zeros;
 
 /// Bytes that are read at a time, unless a record is longer.
 pub(crate) const PIECE: usize = 128 << 10;
 
-/// The bytes of a segment. Zeros stand for what the disk does not give back.
+/// The bytes of a segment. Unreadable blocks read as zeros.
 pub(crate) trait Content {
     /// The bytes from `offset` on: `least` or more, unless the file ends before.
     fn at(&mut self, offset: usize, least: usize) -> Result<&[u8], StorageError>;
 
-    /// The number of all bytes.
+    /// The segment's length in bytes.
     fn length(&self) -> usize;
 
-    /// What is lost of the bytes that were asked for so far.
+    /// The unreadable blocks that were found so far.
     fn lost(&self) -> &Lost;
 }
 
@@ -37,19 +37,19 @@ impl Content for (&[u8], &Lost) {
     }
 }
 
-/// A segment that is read as its bytes are asked for.
+/// A segment that is read on demand.
 pub(crate) struct Window<'a, S: Storage> {
     disk: &'a mut Disk<S>,
     file: &'a Named<S::File>,
     length: usize,
-    /// `bytes` begins with this part of the file. It starts at a block.
+    /// The block-aligned range of the file that is at the start of `bytes`.
     held: std::ops::Range<usize>,
     bytes: Vec<u8>,
     lost: Lost,
 }
 
 impl<'a, S: Storage> Window<'a, S> {
-    /// Looks at the first `length` bytes of the file, no more than a segment can have.
+    /// A window on the first `length` bytes of the file. `length` is at most the maximum segment size.
     pub(crate) fn new(disk: &'a mut Disk<S>, file: &'a Named<S::File>, length: u64) -> Self {
         let length = usize::try_from(length).expect("at most SEGMENT_SIZE_MAX");
         Window { disk, file, length, held: 0..0, bytes: Vec::new(), lost: Lost::default() }
@@ -72,7 +72,7 @@ impl<S: Storage> Content for Window<'_, S> {
                 zeros::resize(&mut self.bytes, end - start);
             }
             let fresh = &mut self.bytes[kept..end - start];
-            self.lost.add(read_what_is_there(self.disk, self.file, start + kept, fresh)?);
+            self.lost.add(read_around_bad_blocks(self.disk, self.file, start + kept, fresh)?);
             self.held = start..end;
         }
         Ok(&self.bytes[offset - self.held.start..self.held.len()])

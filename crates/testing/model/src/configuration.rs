@@ -1,4 +1,5 @@
-//! The small worlds that are explored: where each begins, what may happen in it, and what must.
+//! The *worlds* of the model check. Each is a small scenario with an initial cluster, bounds on the actions, and
+//! outcomes that must be reachable.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -7,73 +8,72 @@ use raft::{Config, Learner, Membership};
 
 use super::initial_states::{FIRST, SECOND, THIRD, buried, diverged, led, outlived};
 
-/// A small world.
+/// One world: a bounded scenario that is explored exhaustively.
 #[derive(Clone, Debug)]
 pub struct Configuration {
-    /// What it is about.
+    /// The name in reports and for `--only`.
     pub name: &'static str,
-    /// How it begins, in words.
+    /// A description of the initial state, for reports.
     pub beginning: &'static str,
-    /// The ensemble with which it begins.
+    /// Builds the initial cluster.
     pub begin: fn() -> Cluster<u8>,
-    /// What may happen.
+    /// The limits on the actions of one path.
     pub budget: Budget,
     /// No term after this one is explored.
     pub last_term: u64,
-    /// No scene with more messages than this under way is explored.
+    /// States with more messages in flight are not explored.
     pub most_messages: usize,
-    /// Disks finish at once.
-    pub prompt_disks: bool,
-    /// Silence is noticed by all at once, and pre-votes arrive at once.
-    pub prompt_trials: bool,
-    /// The membership that is asked for.
+    /// Disk writes complete within the step that starts them.
+    pub instant_disks: bool,
+    /// A pre-vote round is one step: all members time out on the leader, and its messages arrive at once.
+    pub instant_pre_votes: bool,
+    /// The membership that a reconfiguration requests.
     pub target: Membership,
-    /// What must happen somewhere.
+    /// The outcomes that at least one path must reach.
     pub wanted: &'static [Wanted],
 }
 
-/// How often what may happen. What is not here (messages and snapshots arriving, disks finishing, silence being
-/// noticed) may always happen.
+/// How often each action may occur on one path. Deliveries, disk writes and `LeaderSilent` inputs are unlimited.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Budget {
-    /// Election timers running out.
+    /// Election timeouts.
     pub elections: u8,
-    /// Heartbeat timers running out.
+    /// Heartbeat timeouts.
     pub heartbeats: u8,
     /// Proposals to leaders.
     pub proposals: u8,
     /// Reads on leaders.
     pub reads: u8,
-    /// Members dying.
+    /// Crashes of members.
     pub crashes: u8,
-    /// Messages taken off the wire.
+    /// Dropped messages.
     pub drops: u8,
-    /// Messages arriving and staying under way all the same.
+    /// Duplicated messages.
     pub duplicates: u8,
-    /// Changes of membership asked for.
+    /// Requests for a membership change.
     pub changes: u8,
     /// Snapshots made, and logs compacted.
     pub compactions: u8,
-    /// Transfers of leadership asked for.
+    /// Requests for a leadership transfer.
     pub transfers: u8,
 }
 
-/// Something that must happen somewhere in a world, or it proves nothing.
+/// An outcome that must be reachable. Otherwise the world does not exercise its subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wanted {
-    /// A leader is elected whom the world did not begin with.
+    /// An election succeeds after the initial state.
     Elected,
-    /// The same when only one timer ran out: the others helped, for they had noticed the silence.
+    /// An election succeeds after only one election timeout, because the voters had also lost contact with a leader.
     ElectedAtFirst,
     /// A proposal is acknowledged.
     Committed,
-    /// A membership asked for is settled and committed.
+    /// A requested membership change is complete and committed.
     Reconfigured,
     /// A snapshot is installed.
     SnapshotInstalled,
     /// A read is answered.
     ReadServed,
-    /// Leadership is handed over, and whoever asked for that is told.
+    /// A leadership transfer completes, and the requester gets the reply.
     HandedOver,
     /// A proposal is reported as overwritten.
     Overwritten,
@@ -100,7 +100,7 @@ pub fn configurations(deep: bool) -> Vec<Configuration> {
     ]
 }
 
-/// Every edge of time and every answer to a pre-vote, in any order.
+/// Timeouts and pre-vote responses in every order.
 fn elections(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -110,14 +110,14 @@ fn elections(deep: bool) -> Configuration {
         budget: Budget { elections: 2 + more, ..Budget::default() },
         last_term: 2,
         most_messages: 3,
-        prompt_disks: true,
-        prompt_trials: false,
+        instant_disks: true,
+        instant_pre_votes: false,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::ElectedAtFirst],
     }
 }
 
-/// Votes that are still being written, of members that die.
+/// Members crash while their votes are being written.
 fn votes(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -127,14 +127,14 @@ fn votes(deep: bool) -> Configuration {
         budget: Budget { elections: 2, crashes: 1 + more, ..Budget::default() },
         last_term: 1,
         most_messages: 4,
-        prompt_disks: false,
-        prompt_trials: true,
+        instant_disks: false,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected],
     }
 }
 
-/// Entries that are still being written, of members that die.
+/// Members crash while entries are being written.
 fn durability(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -144,8 +144,8 @@ fn durability(deep: bool) -> Configuration {
         budget: Budget { elections: 1, proposals: 1, crashes: 1 + more, ..Budget::default() },
         last_term: 2,
         most_messages: 3,
-        prompt_disks: false,
-        prompt_trials: true,
+        instant_disks: false,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::Committed],
     }
@@ -160,14 +160,14 @@ fn takeover(deep: bool) -> Configuration {
         budget: Budget { elections: 2, proposals: 1, ..Budget::default() },
         last_term: 3,
         most_messages: 3 + usize::from(deep),
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::Committed, Wanted::Overwritten],
     }
 }
 
-/// Entries of several earlier terms, none of them committed, that come to light again (figure 8 of the Raft paper).
+/// A new leader replicates uncommitted entries of earlier terms (figure 8 of the Raft paper).
 fn old_entries(deep: bool) -> Configuration {
     let more = usize::from(deep);
     Configuration {
@@ -177,8 +177,8 @@ fn old_entries(deep: bool) -> Configuration {
         budget: Budget { elections: 2, ..Budget::default() },
         last_term: 4,
         most_messages: 4 + more,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::Overwritten],
     }
@@ -194,8 +194,8 @@ fn longer_log(deep: bool) -> Configuration {
         budget: Budget { elections: 2, proposals: more, ..Budget::default() },
         last_term: 3,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::Overwritten],
     }
@@ -211,8 +211,8 @@ fn reordering(deep: bool) -> Configuration {
         budget: Budget { proposals: 2, heartbeats: more, duplicates: 1, drops: 1, ..Budget::default() },
         last_term: 2,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Committed],
     }
@@ -228,14 +228,14 @@ fn overtaking(deep: bool) -> Configuration {
         budget: Budget { proposals: 3, heartbeats: more, ..Budget::default() },
         last_term: 1,
         most_messages: 3,
-        prompt_disks: false,
-        prompt_trials: true,
+        instant_disks: false,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Committed],
     }
 }
 
-/// A change after which no voter of before has a vote.
+/// A membership change that replaces all voters.
 fn disjoint_voters(deep: bool) -> Configuration {
     Configuration {
         name: "disjoint voters",
@@ -248,8 +248,8 @@ fn disjoint_voters(deep: bool) -> Configuration {
         budget: Budget { elections: 2, changes: 1, crashes: 1, ..Budget::default() },
         last_term: 2,
         most_messages: 4 + usize::from(deep),
-        prompt_disks: false,
-        prompt_trials: true,
+        instant_disks: false,
+        instant_pre_votes: true,
         target: Membership::of_voters([SECOND, THIRD]),
         wanted: &[Wanted::Elected, Wanted::Reconfigured],
     }
@@ -265,8 +265,8 @@ fn fewer_voters(deep: bool) -> Configuration {
         budget: Budget { elections: 1 + more, changes: 1, crashes: more, ..Budget::default() },
         last_term: 2,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::of_voters([SECOND, THIRD]),
         wanted: &[Wanted::Elected, Wanted::Reconfigured],
     }
@@ -282,14 +282,14 @@ fn snapshots(deep: bool) -> Configuration {
         budget: Budget { proposals: more, crashes: 1, compactions: 1, heartbeats: 1, ..Budget::default() },
         last_term: 3,
         most_messages: 4 + usize::from(more),
-        prompt_disks: false,
-        prompt_trials: true,
+        instant_disks: false,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::SnapshotInstalled],
     }
 }
 
-/// Reads while leaders follow each other.
+/// Reads during a change of leader.
 fn reads(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -299,14 +299,14 @@ fn reads(deep: bool) -> Configuration {
         budget: Budget { elections: 1, reads: 1 + more, proposals: 1, ..Budget::default() },
         last_term: 2,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::Committed, Wanted::ReadServed],
     }
 }
 
-/// Reads before and after a leader was replaced that has not heard of it.
+/// Reads on a leader before and after it is deposed without knowing so.
 fn rounds_of_reads(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -316,14 +316,14 @@ fn rounds_of_reads(deep: bool) -> Configuration {
         budget: Budget { elections: 1, reads: 2, heartbeats: more, ..Budget::default() },
         last_term: 2,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::ReadServed],
     }
 }
 
-/// A leader that is asked to hand over, while elections (and in the larger world entries) go on.
+/// A leadership transfer during an election, and with `deep` also during a proposal.
 fn handing_over(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
@@ -333,8 +333,8 @@ fn handing_over(deep: bool) -> Configuration {
         budget: Budget { elections: 1, transfers: 1, proposals: more, ..Budget::default() },
         last_term: 3,
         most_messages: 4,
-        prompt_disks: true,
-        prompt_trials: true,
+        instant_disks: true,
+        instant_pre_votes: true,
         target: Membership::default(),
         wanted: &[Wanted::Elected, Wanted::HandedOver],
     }
@@ -357,11 +357,11 @@ impl Display for Configuration {
             (compactions, "compactions"),
             (transfers, "transfers"),
         ];
-        for (count, what) in counted.into_iter().filter(|(count, _)| *count > 0) {
-            write!(f, "{what} {count}, ")?;
+        for (count, label) in counted.into_iter().filter(|(count, _)| *count > 0) {
+            write!(f, "{label} {count}, ")?;
         }
         write!(f, "terms to {}, messages under way {}", self.last_term, self.most_messages)?;
-        f.write_str(if self.prompt_disks { ", disks at once" } else { ", disks at any time" })?;
-        f.write_str(if self.prompt_trials { ", pre-votes at once" } else { ", pre-votes as messages" })
+        f.write_str(if self.instant_disks { ", disks at once" } else { ", disks at any time" })?;
+        f.write_str(if self.instant_pre_votes { ", pre-votes at once" } else { ", pre-votes as messages" })
     }
 }

@@ -1,4 +1,4 @@
-//! Initial states of the model check: ensembles with a history, each described in its comment. Knows nothing of what may happen next.
+//! Initial states of the model check: clusters that a short script has brought into a given situation.
 
 use raft::testing::Cluster;
 use raft::{Config, Envelope, Input, Membership, Message, NodeId, Role, Tag, Term};
@@ -7,7 +7,7 @@ pub(super) const FIRST: NodeId = NodeId(1);
 pub(super) const SECOND: NodeId = NodeId(2);
 pub(super) const THIRD: NodeId = NodeId(3);
 
-/// The same ensemble with n1 as its leader, and at rest.
+/// Elects n1, and delivers all messages.
 #[must_use]
 pub fn led(mut cluster: Cluster<u8>) -> Cluster<u8> {
     for id in [SECOND, THIRD] {
@@ -18,7 +18,8 @@ pub fn led(mut cluster: Cluster<u8>) -> Cluster<u8> {
     cluster
 }
 
-/// n3 led and appended what nobody else has; n1 leads now and committed something in its place.
+/// n3 has an unreplicated entry from its time as leader. n1 now leads, and has committed other entries from that index
+/// on.
 pub(super) fn diverged() -> Cluster<u8> {
     let mut cluster = Cluster::of_voters(3);
     for id in [FIRST, SECOND] {
@@ -36,8 +37,8 @@ pub(super) fn diverged() -> Cluster<u8> {
     cluster
 }
 
-/// n1 led and appended what nobody else has; n3 led after it and did the same; n1 was elected once more, by n2, and
-/// nothing of what it sent has arrived. Entries travel one by one.
+/// n1 and then n3 each led and appended an unreplicated entry. n2 has elected n1 again, whose appends are still in
+/// flight. Each append carries one entry.
 pub(super) fn buried() -> Cluster<u8> {
     let initial = Membership::of_voters([FIRST, SECOND, THIRD]);
     let config = |id| Config { max_append_weight: 1, ..Config::new(id, initial.clone()) };
@@ -48,12 +49,12 @@ pub(super) fn buried() -> Cluster<u8> {
     cluster.input(THIRD, Input::ElectionTimeout);
     settle_but_for_appends(&mut cluster, &[FIRST]);
     cluster.wire.clear();
-    // Nobody answers n3, so it stands down.
+    // n3 gets no responses, so it steps down.
     cluster.input(THIRD, Input::ElectionTimeout);
     for id in [SECOND, THIRD] {
         cluster.input(id, Input::LeaderSilent);
     }
-    // n1 notices that it is alone, then that its term is over, and campaigns.
+    // n1 steps down for lack of a quorum, learns of the newer term, and campaigns.
     while cluster.raft(FIRST).status().ballot.term < Term(3) {
         cluster.input(FIRST, Input::ElectionTimeout);
         settle_but_for_appends(&mut cluster, &[]);
@@ -61,8 +62,7 @@ pub(super) fn buried() -> Cluster<u8> {
     cluster
 }
 
-/// n1 led and appended two entries that nobody else has, and stood down; n2 leads now, and nothing of what it sent has
-/// arrived.
+/// n1 led, appended two unreplicated entries, and stepped down. n2 now leads, and its appends are still in flight.
 pub(super) fn outlived() -> Cluster<u8> {
     let mut cluster = led(Cluster::of_voters(3));
     cluster.input(FIRST, Input::Propose(Tag(1), 101));
@@ -77,17 +77,17 @@ pub(super) fn outlived() -> Cluster<u8> {
     cluster
 }
 
-/// Lets messages arrive and disks finish until nothing is under way; whoever is cut off hears and says nothing.
+/// Completes all writes and delivers all messages. Messages from or to a member in `cut_off` are dropped.
 fn settle(cluster: &mut Cluster<u8>, cut_off: &[NodeId]) {
-    settle_what(cluster, cut_off, |_| true);
+    settle_matching(cluster, cut_off, |_| true);
 }
 
-/// The same, but appends stay under way.
+/// Like [`settle`], but `AppendEntries` messages stay in flight.
 fn settle_but_for_appends(cluster: &mut Cluster<u8>, cut_off: &[NodeId]) {
-    settle_what(cluster, cut_off, |message| !matches!(message, Message::AppendEntries { .. }));
+    settle_matching(cluster, cut_off, |message| !matches!(message, Message::AppendEntries { .. }));
 }
 
-fn settle_what(cluster: &mut Cluster<u8>, cut_off: &[NodeId], arrives: fn(&Message<u8>) -> bool) {
+fn settle_matching(cluster: &mut Cluster<u8>, cut_off: &[NodeId], arrives: fn(&Message<u8>) -> bool) {
     let ids: Vec<NodeId> = cluster.members.keys().copied().collect();
     loop {
         let writing = ids.iter().copied().find(|id| cluster.members[id].disk.pending() > 0);

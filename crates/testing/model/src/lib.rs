@@ -1,18 +1,19 @@
-//! The model check: every behaviour of the shipped consensus core, within bounds.
+//! A bounded model check of the production Raft implementation.
 //!
-//! `stateright` explores a graph. A node is a [`ModelState`]: a whole ensemble of `raft::testing`, which is three real cores,
-//! their disks with the writes under way, and all messages under way, in no order. An edge is one [`Action`]: a message
-//! arrives (any of them), a disk finishes a write, a timer runs out, a member dies with any number of its unfinished
-//! writes kept, a client asks for something. In every node every promise of the core must hold.
+//! `stateright` explores a graph. A node is a [`ModelState`]: three real Raft cores, their disks with pending writes,
+//! and the unordered messages in flight. An edge is one [`Action`], such as a delivery, a completed write, a timeout, a
+//! crash or a client request. Every safety property must hold in every state. The printed report calls a state a
+//! "scene" and a property a "promise".
 //!
-//! Exploring everything is only possible in small worlds, so there are several, each about one thing
-//! ([`configurations`]), and each bounded by how often what may happen ([`Budget`]). A world in which the interesting
-//! never happens proves nothing: each names what must happen somewhere in it, and fails if it never does.
+//! Only a small scenario can be explored exhaustively. So there are several, called *worlds* ([`configurations`]). Each
+//! has one subject, and a [`Budget`] that limits its actions. Each also lists outcomes that must be reachable, so that
+//! it cannot pass vacuously.
 //!
-//! # What it does not know
-//! No time and no chance. It says nothing about liveness: that the ensemble works again when faults stop is for the
-//! walker and the simulator. A message that never arrives is a lost message; so loss needs no action of its own, except
-//! where room on the wire is bounded.
+//! # Limits
+//!
+//! The model has no clock and no randomness. It does not check liveness: Raft's random walks and the simulator do. An
+//! undelivered message is equivalent to a lost one, so a drop action matters only to stay within the bound on messages
+//! in flight.
 
 mod configuration;
 mod initial_states;
@@ -30,12 +31,13 @@ use std::time::Instant;
 
 use stateright::{Checker, HasDiscoveries, Model as _};
 
-/// Transitions after which a shorter way to what is broken is no longer looked for.
+/// The most transitions in the search for a shorter counterexample.
 const SHORTER: NonZeroUsize = NonZeroUsize::MIN.saturating_add(300_000 - 1);
 
-/// Explores one small world, up to so many transitions.
+/// Explores one world, up to `most` transitions.
 ///
-/// Depth first, for that needs little memory; if something breaks, once more breadth first, for a shorter way there.
+/// The search is depth-first, which needs little memory. After a violation, a breadth-first search looks for a shorter
+/// counterexample.
 #[must_use]
 pub fn explore(world: &Configuration, most: NonZeroUsize) -> Report {
     let began = Instant::now();

@@ -1,4 +1,4 @@
-//! Runs the model check and prints what was explored. It knows no more of a world than its name.
+//! The command line of the model check: explores the selected worlds, and prints a report for each.
 
 use std::io::{self, Write};
 use std::num::NonZeroUsize;
@@ -17,7 +17,7 @@ Explores every behaviour of the consensus core in several small worlds, within b
 Exits with 1 if a promise is broken, or if something that must happen somewhere never does.
 ";
 
-/// What the command line asks for.
+/// The command line options.
 struct Flags {
     deep: bool,
     transitions: NonZeroUsize,
@@ -28,15 +28,15 @@ struct Flags {
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.iter().any(|argument| argument == "--help" || argument == "-h") {
-        return say(HELP).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+        return print(HELP).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    // A broken promise is caught and told with its path: the panic by which it shows need not be heard as well.
+    // A violation is a caught panic, and the report prints it with its trace. Do not print it twice.
     std::panic::set_hook(Box::new(|_| ()));
     match parse(&arguments).map_err(io::Error::other).and_then(|flags| run(&flags)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(problem) => {
-            // Nobody is left to be told if even this fails.
+            // If standard error fails, only the exit code is left.
             let _ = writeln!(io::stderr(), "{problem}");
             ExitCode::from(2)
         }
@@ -66,16 +66,16 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
     Ok(flags)
 }
 
-/// Explores what is wished for. False if something is not as it must be.
+/// Explores the selected worlds. Returns false if one of them fails.
 fn run(flags: &Flags) -> io::Result<bool> {
-    let mut scenes = 0;
+    let mut states = 0;
     let mut transitions = 0;
     let mut good = true;
     let worlds = model::configurations(flags.deep).into_iter().filter(|world| world.name.contains(&flags.only));
     for world in worlds {
         let report = model::explore(&world, flags.transitions);
-        say(&report.to_string())?;
-        scenes += report.scenes;
+        print(&report.to_string())?;
+        states += report.states;
         transitions += report.transitions;
         good &= report.verdict.is_good();
         if flags.until_broken && !good {
@@ -83,11 +83,11 @@ fn run(flags: &Flags) -> io::Result<bool> {
         }
     }
     let verdict = if good { "no promise broken" } else { "NOT AS IT MUST BE" };
-    say(&format!("{scenes} scenes, {transitions} transitions: {verdict}\n"))?;
+    print(&format!("{states} scenes, {transitions} transitions: {verdict}\n"))?;
     Ok(good)
 }
 
-fn say(text: &str) -> io::Result<()> {
+fn print(text: &str) -> io::Result<()> {
     let mut output = io::stdout().lock();
     output.write_all(text.as_bytes())?;
     output.flush()

@@ -6,8 +6,8 @@ use stateright::{Model, Property};
 use super::configuration::{Configuration, Wanted};
 use super::transitions::{Action, ModelState};
 
-fn elected(world: &Configuration, scene: &ModelState) -> bool {
-    scene.cluster.ledger.elections() > (world.begin)().ledger.elections()
+fn elected(world: &Configuration, state: &ModelState) -> bool {
+    state.cluster.ledger.elections() > (world.begin)().ledger.elections()
 }
 
 impl Wanted {
@@ -28,41 +28,41 @@ impl Wanted {
         let condition: fn(&Configuration, &ModelState) -> bool = match self {
             Self::Elected => elected,
             Self::ElectedAtFirst => {
-                |world, scene| elected(world, scene) && scene.left.elections + 1 == world.budget.elections
+                |world, state| elected(world, state) && state.left.elections + 1 == world.budget.elections
             }
             Self::Committed => {
-                |world, scene| scene.left.proposals < world.budget.proposals && scene.cluster.ledger.acknowledged() > 0
+                |world, state| state.left.proposals < world.budget.proposals && state.cluster.ledger.acknowledged() > 0
             }
-            Self::Reconfigured => |_, scene| scene.cluster.ledger.reconfigurations() > 0,
-            Self::SnapshotInstalled => |_, scene| scene.installed,
-            Self::ReadServed => |_, scene| scene.served,
-            Self::HandedOver => |_, scene| scene.handed_over,
-            Self::Overwritten => |_, scene| scene.cluster.ledger.overwritten() > 0,
+            Self::Reconfigured => |_, state| state.cluster.ledger.reconfigurations() > 0,
+            Self::SnapshotInstalled => |_, state| state.installed,
+            Self::ReadServed => |_, state| state.served,
+            Self::HandedOver => |_, state| state.handed_over,
+            Self::Overwritten => |_, state| state.cluster.ledger.overwritten() > 0,
         };
         Property::sometimes(self.name(), condition)
     }
 }
 
-/// What no promise is named for: an invariant that the core asserts of itself.
+/// The property that covers every panic that names no [`SafetyProperty`].
 pub(super) const OWN_ASSERTIONS: &str = "the core's own assertions";
 
-/// The promise as a property. (Properties are plain functions, so each needs its own.)
-fn kept(promise: SafetyProperty) -> Property<Configuration> {
-    fn keeps(scene: &ModelState, promise: SafetyProperty) -> bool {
-        scene.breach.as_deref().and_then(SafetyProperty::broken_by) != Some(promise)
+/// The `stateright` property for a safety property. Conditions are function pointers, so each needs its own closure.
+fn always_holds(property: SafetyProperty) -> Property<Configuration> {
+    fn holds(state: &ModelState, property: SafetyProperty) -> bool {
+        state.violation.as_deref().and_then(SafetyProperty::broken_by) != Some(property)
     }
-    let condition: fn(&Configuration, &ModelState) -> bool = match promise {
-        SafetyProperty::OneLeaderPerTerm => |_, scene| keeps(scene, SafetyProperty::OneLeaderPerTerm),
-        SafetyProperty::LogMatching => |_, scene| keeps(scene, SafetyProperty::LogMatching),
-        SafetyProperty::LeaderCompleteness => |_, scene| keeps(scene, SafetyProperty::LeaderCompleteness),
-        SafetyProperty::StateMachineSafety => |_, scene| keeps(scene, SafetyProperty::StateMachineSafety),
-        SafetyProperty::CommittedIsDurable => |_, scene| keeps(scene, SafetyProperty::CommittedIsDurable),
-        SafetyProperty::AcknowledgedSurvives => |_, scene| keeps(scene, SafetyProperty::AcknowledgedSurvives),
-        SafetyProperty::FreshReads => |_, scene| keeps(scene, SafetyProperty::FreshReads),
-        SafetyProperty::RefusedIsRefused => |_, scene| keeps(scene, SafetyProperty::RefusedIsRefused),
-        SafetyProperty::MirrorEqualsDisk => |_, scene| keeps(scene, SafetyProperty::MirrorEqualsDisk),
+    let condition: fn(&Configuration, &ModelState) -> bool = match property {
+        SafetyProperty::OneLeaderPerTerm => |_, state| holds(state, SafetyProperty::OneLeaderPerTerm),
+        SafetyProperty::LogMatching => |_, state| holds(state, SafetyProperty::LogMatching),
+        SafetyProperty::LeaderCompleteness => |_, state| holds(state, SafetyProperty::LeaderCompleteness),
+        SafetyProperty::StateMachineSafety => |_, state| holds(state, SafetyProperty::StateMachineSafety),
+        SafetyProperty::CommittedIsDurable => |_, state| holds(state, SafetyProperty::CommittedIsDurable),
+        SafetyProperty::AcknowledgedSurvives => |_, state| holds(state, SafetyProperty::AcknowledgedSurvives),
+        SafetyProperty::FreshReads => |_, state| holds(state, SafetyProperty::FreshReads),
+        SafetyProperty::RefusedIsRefused => |_, state| holds(state, SafetyProperty::RefusedIsRefused),
+        SafetyProperty::MirrorEqualsDisk => |_, state| holds(state, SafetyProperty::MirrorEqualsDisk),
     };
-    Property::always(promise.name(), condition)
+    Property::always(property.name(), condition)
 }
 
 impl Model for Configuration {
@@ -73,26 +73,26 @@ impl Model for Configuration {
         vec![ModelState::new((self.begin)(), self.budget)]
     }
 
-    fn actions(&self, scene: &ModelState, actions: &mut Vec<Action>) {
-        scene.actions(self, actions);
+    fn actions(&self, state: &ModelState, actions: &mut Vec<Action>) {
+        state.actions(self, actions);
     }
 
-    fn next_state(&self, scene: &ModelState, action: Action) -> Option<ModelState> {
-        scene.after(self, action)
+    fn next_state(&self, state: &ModelState, action: Action) -> Option<ModelState> {
+        state.after(self, action)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let own = |_: &Self, scene: &ModelState| {
-            scene.breach.as_deref().is_none_or(|breach| SafetyProperty::broken_by(breach).is_some())
+        let own = |_: &Self, state: &ModelState| {
+            state.violation.as_deref().is_none_or(|violation| SafetyProperty::broken_by(violation).is_some())
         };
-        let mut properties: Vec<_> = SafetyProperty::ALL.into_iter().map(kept).collect();
+        let mut properties: Vec<_> = SafetyProperty::ALL.into_iter().map(always_holds).collect();
         properties.push(Property::always(OWN_ASSERTIONS, own));
         properties.extend(self.wanted.iter().map(|wanted| wanted.property()));
         properties
     }
 
-    fn within_boundary(&self, scene: &ModelState) -> bool {
-        let in_terms = scene.cluster.running().all(|(_, raft)| raft.status().ballot.term.0 <= self.last_term);
-        in_terms && scene.cluster.wire.len() <= self.most_messages
+    fn within_boundary(&self, state: &ModelState) -> bool {
+        let in_terms = state.cluster.running().all(|(_, raft)| raft.status().ballot.term.0 <= self.last_term);
+        in_terms && state.cluster.wire.len() <= self.most_messages
     }
 }

@@ -11,45 +11,45 @@ use super::configuration::Configuration;
 use super::properties::OWN_ASSERTIONS;
 use super::transitions::{Action, ModelState, StepEffects};
 
-/// See the file's head.
+/// The result of exploring one world.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The world that was explored.
     pub configuration: Configuration,
-    /// How many different scenes there were.
-    pub scenes: usize,
-    /// How many transitions led to them.
+    /// The number of distinct states.
+    pub states: usize,
+    /// The number of transitions.
     pub transitions: usize,
     /// The longest path that was taken.
     pub longest: usize,
-    /// How long it took.
+    /// The duration of the search.
     pub took: Duration,
-    /// What it came to.
+    /// The outcome.
     pub verdict: Verdict,
 }
 
-/// What exploring came to.
+/// The outcome of exploring one world.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// Every promise was kept in every scene within the bounds.
+    /// All safety properties hold in every state within the bounds.
     Exhausted,
-    /// Every promise was kept as far as was looked, but there are more scenes within the bounds.
+    /// The search reached its limit of transitions without a violation.
     CutOff,
-    /// What must happen somewhere never did: nothing is proven.
+    /// This required outcome was never reached, so the world proves nothing.
     Vacuous(&'static str),
-    /// A promise was broken.
+    /// A safety property is violated.
     Broken {
-        /// Which.
+        /// The property's name.
         property: &'static str,
-        /// What the failed assertion said.
-        said: String,
-        /// How it came to that, step by step.
+        /// The message of the failed assertion.
+        message: String,
+        /// The steps that lead to the violation.
         trace: String,
     },
 }
 
 impl Verdict {
-    /// Whether nothing speaks against the core.
+    /// Whether the check passed.
     #[must_use]
     pub fn is_good(&self) -> bool {
         matches!(self, Self::Exhausted | Self::CutOff)
@@ -67,7 +67,7 @@ impl Report {
         let exhausted = transitions < most.get();
         Self {
             configuration: configuration.clone(),
-            scenes: checker.unique_state_count(),
+            states: checker.unique_state_count(),
             transitions,
             longest: checker.max_depth(),
             took,
@@ -78,11 +78,11 @@ impl Report {
 
 fn verdict(world: &Configuration, checker: &impl Checker<Configuration>, exhausted: bool) -> Verdict {
     let mut found = checker.discoveries();
-    let promises = SafetyProperty::ALL.into_iter().map(SafetyProperty::name).chain([OWN_ASSERTIONS]);
-    for property in promises {
+    let properties = SafetyProperty::ALL.into_iter().map(SafetyProperty::name).chain([OWN_ASSERTIONS]);
+    for property in properties {
         if let Some(path) = found.remove(property) {
-            let said = path.last_state().breach.clone().unwrap_or_default();
-            return Verdict::Broken { property, said, trace: trace(world, path) };
+            let message = path.last_state().violation.clone().unwrap_or_default();
+            return Verdict::Broken { property, message, trace: trace(world, path) };
         }
     }
     match world.wanted.iter().find(|wanted| !found.contains_key(wanted.name())) {
@@ -92,23 +92,23 @@ fn verdict(world: &Configuration, checker: &impl Checker<Configuration>, exhaust
     }
 }
 
-/// A path through scenes, told like a script.
+/// Renders a counterexample, with each action and its effects.
 fn trace(world: &Configuration, path: Path<ModelState, Action>) -> String {
     let mut shown = format!("It begins: {}.\n", world.beginning);
-    for (scene, action) in path.into_vec() {
+    for (state, action) in path.into_vec() {
         let Some(action) = action else { break };
-        shown += &told_before(&scene, action);
-        let mut next = scene.clone();
-        // The last step fails an assertion; everything before it has been told.
+        shown += &render_action(&state, action);
+        let mut next = state.clone();
+        // The last step panics, so only its action is rendered.
         let performed = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| next.perform(world, action)));
-        shown += &performed.map(|told| told_after(&told)).unwrap_or_default();
+        shown += &performed.map(|step_effects| render_effects(&step_effects)).unwrap_or_default();
     }
     shown
 }
 
-/// What happens, in words.
-fn told_before(scene: &ModelState, action: Action) -> String {
-    let wire = &scene.cluster.wire;
+/// Describes an action that is about to be applied to `state`.
+fn render_action(state: &ModelState, action: Action) -> String {
+    let wire = &state.cluster.wire;
     match action {
         Action::Deliver(position) => render::envelope("→", &wire[position]),
         Action::Repeat(position) => render::envelope("→, and again later,", &wire[position]),
@@ -129,25 +129,25 @@ fn told_before(scene: &ModelState, action: Action) -> String {
     }
 }
 
-fn told_after(told: &StepEffects) -> String {
-    told.iter().map(|(id, effects)| render::effects(*id, effects)).collect()
+fn render_effects(step_effects: &StepEffects) -> String {
+    step_effects.iter().map(|(id, effects)| render::effects(*id, effects)).collect()
 }
 
 impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Self { configuration, scenes, transitions, longest, took, verdict } = self;
+        let Self { configuration, states, transitions, longest, took, verdict } = self;
         writeln!(f, "{}: {}", configuration.name, configuration.beginning)?;
         writeln!(f, "    bounds: {configuration}")?;
         let seconds = took.as_secs_f64();
-        writeln!(f, "    {scenes} scenes, {transitions} transitions, paths up to {longest}, {seconds:.1} s")?;
+        writeln!(f, "    {states} scenes, {transitions} transitions, paths up to {longest}, {seconds:.1} s")?;
         match verdict {
             Verdict::Exhausted => writeln!(f, "    every promise holds in every scene within the bounds"),
             Verdict::CutOff => {
                 writeln!(f, "    every promise holds as far as was looked; there is more within the bounds")
             }
             Verdict::Vacuous(missing) => writeln!(f, "    VACUOUS: never {missing}"),
-            Verdict::Broken { property, said, trace } => {
-                writeln!(f, "    BROKEN: {property}\n{trace}{said}")
+            Verdict::Broken { property, message, trace } => {
+                writeln!(f, "    BROKEN: {property}\n{trace}{message}")
             }
         }
     }

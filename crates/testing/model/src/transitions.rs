@@ -1,4 +1,4 @@
-//! One node of the graph, and every edge that leads out of it. Knows neither the checker nor what is to be proven.
+//! The states of the model, the actions that each state enables, and their effects.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -7,12 +7,12 @@ use raft::{Effects, Envelope, Index, Input, Message, NodeId, Role, Tag};
 
 use super::configuration::{Budget, Configuration};
 
-/// An ensemble at one moment, and what may still happen to it.
+/// The state of a cluster, with its remaining budget.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ModelState {
-    /// Three cores, their disks, and what is under way between them.
+    /// Three Raft cores, their disks, and the messages in flight.
     pub cluster: Cluster<u8>,
-    /// What may still happen.
+    /// The remaining budget.
     pub left: Budget,
     /// A snapshot was installed.
     pub installed: bool,
@@ -20,31 +20,31 @@ pub struct ModelState {
     pub served: bool,
     /// Leadership was handed over on request.
     pub handed_over: bool,
-    /// The assertion that failed on the way here, if one did: nothing comes after it.
-    pub breach: Option<String>,
+    /// The message of the assertion that failed in the last step. Such a state has no successors.
+    pub violation: Option<String>,
 }
 
-/// One thing that happens.
+/// One transition of the model.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// The message at this position of the wire arrives.
+    /// The message at this position among those in flight arrives.
     Deliver(usize),
-    /// It arrives, and will arrive again.
+    /// The message arrives, and a duplicate stays in flight.
     Repeat(usize),
-    /// It is lost.
+    /// The message is lost.
     Drop(usize),
     /// A disk finishes its oldest write.
     Write(NodeId),
-    /// A member dies, loses what it did not finish writing, and starts from its disk.
+    /// A member crashes, loses its pending writes, and restarts from its disk.
     ///
-    /// That some of its unfinished writes survive is the same as its disk finishing them just before; that it stays
-    /// down is the same as its hearing nothing.
+    /// Other paths cover the variants. A surviving write equals a `Write` before the crash, and a member that stays
+    /// down equals one that receives no message.
     Crash(NodeId),
-    /// A member has heard no leader for the shortest election timeout.
+    /// A member has had no message from a leader for the minimum election timeout.
     Silent(NodeId),
     /// A member's election timer runs out.
     ElectionTimeout(NodeId),
-    /// Everybody has heard no leader for an election timeout, one timer runs out, and all pre-votes arrive at once.
+    /// All other members get `LeaderSilent`, this member's election timer expires, and all pre-votes arrive at once.
     Campaign(NodeId),
     /// A leader's heartbeat timer runs out.
     HeartbeatTimeout(NodeId),
@@ -52,7 +52,7 @@ pub enum Action {
     Propose(NodeId),
     /// A leader is asked to read.
     Read(NodeId),
-    /// A leader is asked for the membership that the configuration is about.
+    /// A leader is asked to change the membership to [`Configuration::target`].
     Reconfigure(NodeId),
     /// A leader is asked to hand over.
     Transfer(NodeId, NodeId),
@@ -64,18 +64,18 @@ pub enum Action {
     LoseSnapshot,
 }
 
-/// What the members told in one step, in order: for traces.
+/// The effects of the members in one step, in order.
 pub(super) type StepEffects = Vec<(NodeId, Effects<u8>)>;
 
 impl ModelState {
     pub(super) fn new(mut cluster: Cluster<u8>, left: Budget) -> Self {
         cluster.forget_history();
-        Self { cluster, left, installed: false, served: false, handed_over: false, breach: None }
+        Self { cluster, left, installed: false, served: false, handed_over: false, violation: None }
     }
 
-    /// Everything that may happen next.
+    /// Appends all enabled actions.
     pub(super) fn actions(&self, world: &Configuration, actions: &mut Vec<Action>) {
-        if self.breach.is_some() {
+        if self.violation.is_some() {
             return;
         }
         self.actions_of_the_wire(actions);
@@ -83,7 +83,7 @@ impl ModelState {
             let Some(raft) = &member.raft else {
                 continue;
             };
-            if member.disk.pending() > 0 && !world.prompt_disks {
+            if member.disk.pending() > 0 && !world.instant_disks {
                 actions.push(Action::Write(id));
             }
             actions.extend((self.left.crashes > 0).then_some(Action::Crash(id)));
@@ -104,7 +104,7 @@ impl ModelState {
     fn actions_of_the_wire(&self, actions: &mut Vec<Action>) {
         let wire = &self.cluster.wire;
         for (position, envelope) in wire.iter().enumerate() {
-            // The wire is sorted: the same message twice need not be tried twice.
+            // The messages are sorted, so duplicates are adjacent. Trying one of them is enough.
             if position > 0 && wire[position - 1] == *envelope {
                 continue;
             }
@@ -118,11 +118,11 @@ impl ModelState {
 
     fn actions_of_time(&self, world: &Configuration, id: NodeId, role: Role, actions: &mut Vec<Action>) {
         let leads = role == Role::Leader;
-        if !world.prompt_trials && !leads {
+        if !world.instant_pre_votes && !leads {
             actions.push(Action::Silent(id));
         }
         if self.left.elections > 0 {
-            actions.push(if world.prompt_trials && !leads {
+            actions.push(if world.instant_pre_votes && !leads {
                 Action::Campaign(id)
             } else {
                 Action::ElectionTimeout(id)
@@ -144,35 +144,35 @@ impl ModelState {
         }
     }
 
-    /// What comes of an action; `None` if nothing does.
+    /// The state after an action, or `None` if it is unchanged. A panic is caught and recorded as a violation.
     pub(super) fn after(&self, world: &Configuration, action: Action) -> Option<Self> {
         let mut next = self.clone();
         let performed = catch_unwind(AssertUnwindSafe(|| next.perform(world, action)));
         if let Err(panic) = performed {
-            let said = panic.downcast_ref::<String>().cloned();
-            let said = said.or_else(|| panic.downcast_ref::<&str>().map(|&said| said.to_owned()));
-            let breach = Some(said.unwrap_or_else(|| "it panicked without a word".to_owned()));
-            return Some(Self { breach, ..self.clone() });
+            let message = panic.downcast_ref::<String>().cloned();
+            let message = message.or_else(|| panic.downcast_ref::<&str>().map(|&message| message.to_owned()));
+            let violation = Some(message.unwrap_or_else(|| "it panicked without a word".to_owned()));
+            return Some(Self { violation, ..self.clone() });
         }
         (next != *self).then_some(next)
     }
 
-    /// Lets an action happen, and everything checked. Panics if something does not hold.
+    /// Applies an action, and checks the safety properties. Panics on a violation.
     pub(super) fn perform(&mut self, world: &Configuration, action: Action) -> StepEffects {
-        let mut told = self.act(world, action);
-        if world.prompt_disks {
+        let mut step_effects = self.act(world, action);
+        if world.instant_disks {
             let ids: Vec<NodeId> = self.cluster.members.keys().copied().collect();
             while let Some(&id) = ids.iter().find(|&id| self.is_writing(*id)) {
-                told.push((id, self.cluster.write(id)));
+                step_effects.push((id, self.cluster.write(id)));
             }
         }
         self.cluster.check();
-        self.installed |= told.iter().any(|(_, effects)| effects.installed.is_some());
-        self.served |= told.iter().any(|(_, effects)| !effects.reads.is_empty());
-        self.handed_over |= told.iter().any(|(_, effects)| !effects.handed_over.is_empty());
-        self.drop_dead_letters();
+        self.installed |= step_effects.iter().any(|(_, effects)| effects.installed.is_some());
+        self.served |= step_effects.iter().any(|(_, effects)| !effects.reads.is_empty());
+        self.handed_over |= step_effects.iter().any(|(_, effects)| !effects.handed_over.is_empty());
+        self.drop_stale_messages();
         self.cluster.forget_history();
-        told
+        step_effects
     }
 
     fn is_writing(&self, id: NodeId) -> bool {
@@ -219,8 +219,8 @@ impl ModelState {
             Action::DeliverSnapshot | Action::LoseSnapshot => {
                 let under_way = self.cluster.snapshots[0].clone();
                 let arrives = action == Action::DeliverSnapshot;
-                let told = self.cluster.deliver_snapshot(0, arrives);
-                told.map(|(to, from)| vec![(under_way.to, to), (under_way.from, from)]).unwrap_or_default()
+                let step_effects = self.cluster.deliver_snapshot(0, arrives);
+                step_effects.map(|(to, from)| vec![(under_way.to, to), (under_way.from, from)]).unwrap_or_default()
             }
             Action::Propose(_) | Action::Read(_) | Action::Reconfigure(_) | Action::Transfer(..) => {
                 self.request(world, action)
@@ -266,36 +266,36 @@ impl ModelState {
     }
 
     fn campaign(&mut self, id: NodeId) -> StepEffects {
-        let mut told = StepEffects::new();
+        let mut step_effects = StepEffects::new();
         let others: Vec<NodeId> = self.cluster.members.keys().copied().filter(|&other| other != id).collect();
         for other in others {
-            told.push((other, self.cluster.input(other, Input::LeaderSilent)));
+            step_effects.push((other, self.cluster.input(other, Input::LeaderSilent)));
         }
-        told.push((id, self.cluster.input(id, Input::ElectionTimeout)));
-        let is_trial =
-            |said: &Envelope<u8>| matches!(said.message, Message::PreVote { .. } | Message::PreVoteResponse { .. });
-        let arrives = |scene: &Self| {
-            scene.cluster.wire.iter().position(|said| is_trial(said) && scene.cluster.is_running(said.to))
+        step_effects.push((id, self.cluster.input(id, Input::ElectionTimeout)));
+        let is_pre_vote =
+            |sent: &Envelope<u8>| matches!(sent.message, Message::PreVote { .. } | Message::PreVoteResponse { .. });
+        let arrives = |state: &Self| {
+            state.cluster.wire.iter().position(|sent| is_pre_vote(sent) && state.cluster.is_running(sent.to))
         };
         while let Some(position) = arrives(self) {
-            told.extend(self.deliver(position));
+            step_effects.extend(self.deliver(position));
         }
-        self.cluster.wire.retain(|said| !is_trial(said));
-        told
+        self.cluster.wire.retain(|sent| !is_pre_vote(sent));
+        step_effects
     }
 
-    /// Forgets messages to which their receiver will never listen again, since it wrote down a later term: where
-    /// they are does not matter, and two scenes that differ in nothing else are one.
-    fn drop_dead_letters(&mut self) {
+    /// Drops messages that their receiver will always ignore, because its durable term is higher. This merges states
+    /// that differ only in such messages.
+    fn drop_stale_messages(&mut self) {
         let Cluster { wire, members, .. } = &mut self.cluster;
         wire.retain(|envelope| {
             let passed = envelope.term < members[&envelope.to].disk.durable().ballot.term;
-            let is_listened_to = match envelope.message {
+            let still_matters = match envelope.message {
                 Message::PreVote { .. }
                 | Message::RequestVote { .. }
                 | Message::AppendEntries { .. }
                 | Message::Heartbeat { .. } => true,
-                // A refusal may come from somebody whose term is earlier than the one voted about.
+                // A refusal may carry a lower term than that of the election.
                 Message::PreVoteResponse { .. } | Message::RequestVoteResponse { refusal: Some(_), .. } => true,
                 Message::RequestVoteResponse { refusal: None, .. }
                 | Message::AppendAccepted { .. }
@@ -305,7 +305,7 @@ impl ModelState {
                 | Message::StaleTerm
                 | Message::TimeoutNow => false,
             };
-            !passed || is_listened_to
+            !passed || still_matters
         });
     }
 }

@@ -1,4 +1,4 @@
-//! The bounded model check, and that it can fail.
+//! Runs the bounded model check, and tests that it can fail.
 
 use std::num::NonZeroUsize;
 
@@ -101,7 +101,7 @@ fn a_world_in_which_nothing_happens_fails() {
 }
 
 #[test]
-fn a_broken_promise_is_told_with_the_way_to_it() {
+fn a_violation_is_reported_with_its_trace() {
     let mut world = configurations(false).into_iter().next().expect("there are worlds");
     world.begin = || {
         let mut cluster = led(Cluster::of_voters(3));

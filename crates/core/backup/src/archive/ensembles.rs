@@ -1,4 +1,5 @@
-//! Choice among the ensembles of an archive, for a restore that names none. It may not know how a state is made.
+//! Chooses the ensemble to restore if the user names none. An archive can hold several, because each restore starts a
+//! new ensemble with a new ID. The *origin* of such an ensemble is the one whose backup it started from.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,29 +7,29 @@ use std::io;
 use raft::Body;
 use state::Delta;
 
+use super::entries::read_entries;
 use super::listing::Listing;
 use super::points::{Until, points};
-use super::entries::read_entries;
 use super::{Object, ObjectStore, may_descend, named};
 
-/// What the archive tells about one ensemble.
+/// A summary of one ensemble in the archive. Sorts by the time of the last change.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Ensemble {
-    /// The time of its last change.
+    /// The time of its last change, in milliseconds since 1970.
     changed: u64,
-    /// That of its newest snapshot.
+    /// The revision of its newest snapshot.
     revision: u64,
     id: u64,
 }
 
-/// The ensemble that is meant, and the others with the time of their last change.
+/// Returns the ID of the ensemble to restore, and the ID and last change time of each other one.
 pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec<(u64, u64)>)> {
     let all = ensembles(listings)?;
     let Some((mut chosen, mut earlier)) = all.split_last() else {
         let advice = "use backup.folder or backup.url, and unpack compressed files";
         return Err(io::Error::other(format!("no snapshot in the backup: {advice}")));
     };
-    // The folders below a member's own may be those of an unrelated one.
+    // A subfolder of a member's archive may belong to an unrelated ensemble.
     if listings.len() > 1 && !listings[0].objects.is_empty() {
         let own = ensembles(&listings[..1])?.last().map_or(0, |own| own.id);
         let newest = chosen.id;
@@ -40,7 +41,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
     }
     while let Some((before, rest)) = earlier.split_last() {
         let began = first_change(listings, chosen.id);
-        // A drill that has ended does not make its origin doubtful.
+        // Overlapping ensembles are ambiguous, unless the other one is a trial restore that ended before its origin.
         let is_rival = |other: &&Ensemble| {
             began.is_some_and(|began| other.changed > began) && !may_descend(other.revision, chosen.revision)
         };
@@ -50,7 +51,7 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
                 rival.id, chosen.id
             )));
         }
-        // A restored ensemble begins with the time of its backup, and lacks what its origin decided afterwards.
+        // A restored ensemble starts at the time of its backup, and lacks the later changes of its origin.
         let Until::UnixMilliseconds(time) = until else { break };
         let states = listings.iter().flat_map(|listing| points(&listing.objects, chosen.id));
         let start = states.map(|point| point.unix_milliseconds).min().unwrap_or(0);
@@ -63,7 +64,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
     Ok((chosen.id, all.iter().filter(|other| *other != chosen).map(|other| (other.id, other.changed)).collect()))
 }
 
-/// All ensembles, by their last change. The times of snapshots do not tell it: a restored ensemble begins with an old one.
+/// All ensembles, sorted by their last change. Snapshot times are not enough, because a restored ensemble starts with
+/// an old snapshot.
 fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
     let mut found: BTreeMap<u64, Ensemble> = BTreeMap::new();
     for listing in listings {
@@ -75,7 +77,7 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
                 known.revision = known.revision.max(revision);
             }
         }
-        // It counts also if all objects of its ensemble are gone.
+        // The time in `newest` counts even if all objects of its ensemble are gone.
         if let Ok(noted) = &listing.newest {
             for object in noted.objects() {
                 found
@@ -108,7 +110,8 @@ fn last_change(store: &mut dyn ObjectStore, listing: &Listing, of: u64) -> io::R
     Ok(0)
 }
 
-/// The time of the first change in the entries of an ensemble. An object that cannot be read fails only a restore that needs it.
+/// The time of the first change in the entries of an ensemble. An object that cannot be read fails only a restore that
+/// needs it.
 fn first_change(listings: &[Listing], of: u64) -> Option<u64> {
     let first = |listing: &Listing| {
         let mut store = listing.place.read().ok()?;

@@ -7,12 +7,12 @@ use raft::Entry;
 
 use super::{ENTRIES_BYTES_MAX, Object, ObjectStore, decode_entries, named, open};
 
-/// The entries of an object, if they are those that its name promises.
+/// Reads and decodes an object. Fails if its index range differs from its name.
 pub(super) fn read_entries(store: &mut dyn ObjectStore, object: Object) -> io::Result<Vec<Entry<Batch>>> {
     entries_in(object, read_bytes(store, object, ENTRIES_BYTES_MAX)?)
 }
 
-/// The first bytes of an object.
+/// Reads up to `most` bytes from the start of an object.
 pub(super) fn read_bytes(store: &mut dyn ObjectStore, object: Object, most: u64) -> io::Result<Vec<u8>> {
     let name = object.name();
     let mut bytes = Vec::new();

@@ -1,5 +1,5 @@
-//! Deletion of the objects that no moment within `backup.keep` needs, and the object that names the keys of the newest full
-//! copy. It may not know threads or clocks.
+//! Retention: deletes the objects that no restore within `backup.keep` needs. Also maintains the `keys-` object, which
+//! identifies the encryption keys of the newest full copy (snapshot).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,11 +10,11 @@ use super::points::points;
 use super::{Object, ObjectStore, may_descend, named};
 use crate::BackupOptions;
 
-/// Expired objects that are collected from one listing.
+/// The number of expired objects at which one listing stops collecting `entries` objects.
 const DELETES_MAX: usize = 50_000;
-/// Deletes that may fail in a row. A bucket with object lock refuses thousands.
+/// Deleting stops after this number of consecutive failures. A bucket with object lock would refuse thousands.
 const REFUSALS_MAX: usize = 16;
-/// The least time that a full copy may be ahead of the one before it, without being taken for a jump of the clock.
+/// A time step up to this long between two full copies never counts as a clock jump.
 const STEP_MIN: Duration = Duration::from_secs(3600);
 
 fn keys_name(options: &BackupOptions) -> Option<String> {
@@ -26,7 +26,7 @@ pub(super) fn has_other_keys(names: &[String], options: &BackupOptions) -> bool 
     !names.iter().filter(|name| name.starts_with(KEYS)).eq(&keys_name(options))
 }
 
-/// Records the keys of a full copy that was just put. `names` include those of all objects with keys.
+/// Records the keys of the full copy that was just written. `names` must include all existing `keys-` objects.
 pub(super) fn note_keys(store: &mut dyn ObjectStore, names: &[String], options: &BackupOptions) -> io::Result<()> {
     let own = keys_name(options);
     if let Some(own) = own.as_ref().filter(|own| !names.contains(own)) {
@@ -35,7 +35,7 @@ pub(super) fn note_keys(store: &mut dyn ObjectStore, names: &[String], options: 
     remove(store, names.iter().filter(|name| name.starts_with(KEYS) && Some(*name) != own.as_ref()).cloned())
 }
 
-/// Deletes these objects, and goes on after a refusal. Returns the first error.
+/// Deletes these objects, and continues after a failure. Returns the first error.
 pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = String>) -> io::Result<()> {
     let mut result = Ok(());
     let mut refusals = 0;
@@ -54,8 +54,8 @@ pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = St
     result
 }
 
-/// The time by which objects expire after a full copy at `now_milliseconds`. A clock that has jumped ahead must not expire
-/// the whole history at once, so a long step counts only from the next full copy on.
+/// The time by which objects expire after a full copy at `now_milliseconds`. A clock that has jumped ahead must not
+/// expire the whole history at once, so a long step counts only from the next full copy on.
 pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
     let before =
         points(objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
@@ -63,25 +63,29 @@ pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, 
     before.map_or(now_milliseconds, |before| now_milliseconds.min(before.saturating_add(step)))
 }
 
-/// Deletes the objects for which `is_expired` holds. Snapshots go first, so that no snapshot is left with only a part of its entries.
+/// Deletes the objects for which `is_expired` holds. Snapshots go first, so that no snapshot is left with only a part
+/// of its entries.
 pub(super) fn remove_expired(store: &mut dyn ObjectStore, is_expired: impl Fn(&Object) -> bool) -> io::Result<()> {
     loop {
-        let mut going = Vec::new();
+        let mut expired = Vec::new();
         let mut is_all = true;
         store.visit(&mut |name| match Object::parse(name).filter(&is_expired) {
-            Some(Object::Entries { .. }) if going.len() >= DELETES_MAX => is_all = false,
-            object => going.extend(object),
+            Some(Object::Entries { .. }) if expired.len() >= DELETES_MAX => is_all = false,
+            object => expired.extend(object),
         })?;
-        going.sort_unstable();
-        remove(store, going.into_iter().map(Object::name))?;
+        expired.sort_unstable();
+        remove(store, expired.into_iter().map(Object::name))?;
         if is_all {
             return Ok(());
         }
     }
 }
 
-/// The test for expired objects; `None` if none is. `objects` are sorted, and include all snapshots. `now_milliseconds` is the time
-/// of the last change of the ensemble `own`.
+/// Returns a predicate for expired objects, or `None` if no object can be expired. The newest snapshot that is older
+/// than `keep` stays, with all later objects.
+///
+/// `objects` are sorted, and include all snapshots. `now_milliseconds` is the time of the last change of the ensemble
+/// `own`.
 pub(super) fn expiry(
     objects: &[Object],
     own: u64,
@@ -93,27 +97,28 @@ pub(super) fn expiry(
     let mut begin = None;
     let mut old_times = BTreeSet::new();
     let mut kept = BTreeSet::new();
-    // Behind a recent snapshot, an old time is that of a clock that was set back.
-    let mut is_behind_recent = false;
+    // An old time after a recent snapshot means that a clock was set back.
+    let mut follows_recent = false;
     for object in objects {
         let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };
         if time_milliseconds > oldest {
             kept.insert(ensemble);
-            is_behind_recent |= ensemble == own && time_milliseconds <= now_milliseconds;
-        } else if ensemble == own && !is_behind_recent {
+            follows_recent |= ensemble == own && time_milliseconds <= now_milliseconds;
+        } else if ensemble == own && !follows_recent {
             begin = Some((index, revision));
             old_times.insert(time_milliseconds);
         }
     }
     let (begin, revision) = begin?;
-    // An ensemble that began empty does not replace another one: that backup may be all that is left of the data.
+    // Keep each ensemble that `own` cannot have been restored from. Its backup may be the last copy of its data.
     kept.extend(objects.iter().filter_map(|object| match *object {
         Object::Snapshot { ensemble, revision: other, .. } if !may_descend(revision, other) => Some(ensemble),
         _ => None,
     }));
-    // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for `keep`.
+    // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for
+    // `keep`.
     let outlived_others = old_times.len() > 1;
-    // An ensemble that appears after this listing is new.
+    // Only ensembles in this listing may expire. One that appears later is new.
     let others: BTreeSet<u64> =
         objects.iter().map(|object| object.ensemble()).filter(|id| !kept.contains(id)).collect();
     Some(move |object: &Object| match *object {

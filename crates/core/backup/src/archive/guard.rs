@@ -1,5 +1,5 @@
-//! Check before a bootstrap: members that lost their disks must not start an empty ensemble while a backup has their data. It
-//! may not know how the member is held back.
+//! The check before a bootstrap: members that lost their disks must not start an empty ensemble while a backup has
+//! their data.
 
 use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -11,11 +11,12 @@ use node::Handle;
 use super::Place;
 use super::outline::Outline;
 
-/// The pause before the store is asked again, after a failure and after it has shown a backup.
+/// The pauses between two checks of the store.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
 const PAUSE_AFTER_BACKUP: Duration = Duration::from_secs(60);
 
-/// Asks the store until it holds no backup, the member belongs to an ensemble, or the sender of `stopped` is gone.
+/// Polls the store and reports each result to the member. Ends when the store holds no backup, the member belongs to an
+/// ensemble, or the sender of `stopped` is dropped.
 pub(super) fn run(place: &Place, member: &Handle, stopped: &Receiver<()>) {
     while member.view().members.ensemble_id == 0 {
         let found = holds_backup(place);

@@ -1,4 +1,5 @@
-//! Lag of a continuous backup: since when the oldest entry waits that cannot be restored yet. It may not know clocks.
+//! The lag of a continuous backup: the age of the oldest applied entry that cannot be restored yet. The caller passes
+//! in the time.
 //!
 //! Invariant: **a backup that has every applied entry has no lag**, however old its last object is.
 
@@ -6,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{RestorePoint, UNPOISONED};
 
-/// How far the backup of a running member is. Reading it never waits for the store.
+/// The progress of a running member's backup. Reading it never waits for the store.
 #[derive(Clone, Debug, Default)]
 pub struct Progress(Arc<Mutex<Known>>);
 
@@ -21,13 +22,14 @@ impl Progress {
         self.0.lock().expect(UNPOISONED)
     }
 
-    /// Since when the oldest entry waits that the backup lacks, in wall-clock milliseconds since 1970. `None`: it lacks none.
+    /// The time at which the oldest entry missing from the backup was applied, in milliseconds since 1970. `None` if no
+    /// entry is missing.
     #[must_use]
     pub fn lags_since(&self) -> Option<u64> {
         self.lock().lag.since
     }
 
-    /// A recent moment that the backup has, with the number of its ensemble.
+    /// The ensemble's ID and a recent point that can be restored.
     pub(super) fn saved(&self) -> Option<(u64, RestorePoint)> {
         self.lock().saved
     }
@@ -41,14 +43,16 @@ impl Progress {
 
 #[derive(Debug, Default)]
 struct Lag {
-    /// In wall-clock milliseconds since 1970. It may be too early by the time between two observations.
+    /// The start of the lag, in milliseconds since 1970. It may be too early by the time between two observations.
     since: Option<u64>,
-    /// The member was at this point at this time. All later entries came later.
+    /// An applied point and the time of its observation. Once the backup reaches the point, the lag starts at that
+    /// time.
     mark: Option<(RestorePoint, u64)>,
 }
 
 impl Lag {
-    /// The member is at `applied`, and the backup reaches the entry `saved`. Returns a point that it has reached meanwhile.
+    /// Updates the lag: the member is at `applied`, and the backup reaches the index `saved`. Returns an observed point
+    /// that the backup now covers.
     fn observe(&mut self, applied: RestorePoint, saved: u64, now: u64) -> Option<RestorePoint> {
         if saved >= applied.index {
             *self = Lag::default();

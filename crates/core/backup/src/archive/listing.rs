@@ -1,5 +1,4 @@
-//! Listing of one member's archive for a restore: the objects that it has, and those that it should have. It may not know what
-//! they hold.
+//! The listing of one member's archive, for a restore: the objects that exist, and those that are known to be missing.
 
 use std::io;
 
@@ -12,13 +11,14 @@ pub(super) struct Listing {
     names: Vec<String>,
     /// In the order of their names.
     pub(super) objects: Vec<Object>,
-    /// Those that `newest` names, and that are gone.
+    /// Objects that `newest` names but that do not exist.
     pub(super) lost: Vec<Object>,
     pub(super) newest: io::Result<Newest>,
 }
 
 impl Listing {
-    /// The place itself, and then its folders. Those of other users below a member's own folder are left out.
+    /// Lists the place, then each of its subfolders. Below a member's own archive, folders without permission are
+    /// skipped.
     pub(super) fn read_all(place: &Place) -> io::Result<Vec<Listing>> {
         let mut listings: Vec<Listing> = Vec::new();
         for folder in place.with_folders()? {
@@ -33,7 +33,7 @@ impl Listing {
 
     fn read(place: Place) -> io::Result<Listing> {
         let mut store = place.read()?;
-        // First: a running member puts it after its objects.
+        // Read `newest` before the listing, because a running member writes it after the objects that it names.
         let newest = Newest::read(&mut *store);
         let names = store.list()?;
         let objects: Vec<Object> = names.iter().filter_map(|name| Object::parse(name)).collect();
@@ -47,13 +47,13 @@ impl Listing {
         self.objects.iter().rfind(is_own_state).map(|state| reach(&self.objects, of, state.last()))
     }
 
-    /// The names of the missing objects, if the ensemble goes on here behind `entry`.
-    pub(super) fn missing_behind(&self, of: u64, entry: u64) -> Option<String> {
+    /// The names of the objects that are missing after the index `entry`. `None` if no later object is known.
+    pub(super) fn missing_after(&self, of: u64, entry: u64) -> Option<String> {
         let known = self.objects.iter().chain(&self.lost);
-        let later: Vec<&Object> = known.filter(|object| object.goes_on_behind(of, entry)).collect();
+        let later: Vec<&Object> = known.filter(|object| object.extends_past(of, entry)).collect();
         later.first()?;
         let reached = reach(&self.objects, of, entry);
-        // Several objects may have held these entries.
+        // The gap is reported under one name, although several objects may have held its entries.
         let end_before = |object: &&Object| match **object {
             Object::Entries { first, .. } => first.saturating_sub(1),
             Object::Snapshot { index, .. } => index,
@@ -61,7 +61,7 @@ impl Listing {
         let end = later.iter().filter(|object| object.last() > reached).map(end_before).min();
         let between = end.filter(|last| *last > reached);
         let between = between.map(|last| Object::Entries { ensemble: of, first: reached + 1, last });
-        let lost = self.lost.iter().copied().filter(|object| object.goes_on_behind(of, entry));
+        let lost = self.lost.iter().copied().filter(|object| object.extends_past(of, entry));
         let names: Vec<String> = between.into_iter().chain(lost).map(|one| self.place.within(one.name())).collect();
         Some(if names.is_empty() { self.place.within(format!("{of:016x}-*.snapshot")) } else { names.join(", ") })
     }
@@ -71,7 +71,7 @@ impl Listing {
         for name in &self.names {
             let Some((end, _)) = name.match_indices('.').nth(1) else { continue };
             let original = &name[..end];
-            let is_later = Object::parse(original).is_some_and(|object| object.goes_on_behind(of, entry));
+            let is_later = Object::parse(original).is_some_and(|object| object.extends_past(of, entry));
             if is_later && !self.names.iter().any(|other| other == original) {
                 return Err(
                     self.failure(format!("{name}: it holds later changes. Unpack it, or rename it to {original}"))

@@ -1,17 +1,43 @@
-//! Continuous backup: the state of some moment, and every entry that was committed since, in files that are written once and
-//! never changed. From them the state of any later moment is made again.
+//! The continuous backup, which can restore the state at any revision or time.
 //!
-//! | object | what it holds |
+//! # The problem
+//!
+//! Replication does not help if all disks are lost, or if a client deletes data by mistake. A periodic snapshot loses
+//! every write since it was taken. And the backup's store may be slow or down, which must not delay clients.
+//!
+//! # The rule
+//!
+//! Each member writes its own *archive*: a set of named objects in an [`ObjectStore`], such as a folder or a bucket. It
+//! writes a snapshot, also called a *full copy*, at long intervals, and the committed entries every few seconds. A
+//! restore loads the newest snapshot at or before its target, and replays the entries up to the target.
+//!
+//! **An entry counts as backed up only if the archive has a snapshot and all entries from there up to it.** The member
+//! never waits for the store. If it purges entries before they are archived, a new snapshot ends the gap. A restore
+//! into a gap fails, instead of returning an older state.
+//!
+//! # Example
+//!
+//! ```text
+//! snapshot at 100, entries 101-140, entries 141-170, (gap), snapshot at 300, entries 301-320
+//! ```
+//!
+//! The state at entry 150 is the first snapshot plus the entries 101 to 150. The newest state is the second snapshot
+//! plus 301 to 320. A restore to entry 200 fails, and names the nearest restore points: 170 and 300.
+//!
+//! # Objects
+//!
+//! | object | content |
 //! |---|---|
-//! | `E-I-R-T.snapshot` | the state behind entry I: revision R, the leader's time T; a backup as `conclave snapshot` knows it |
+//! | `E-I-R-T.snapshot` | the state after entry I, at revision R and leader time T, as `conclave snapshot` saves it |
 //! | `E-F-L.entries` | entries F to L |
-//! | `newest` | the names of the newest of both kinds; the only object that changes |
-//! | `keys-K` | nothing: the newest snapshot is encrypted for the keys with the checksum K |
+//! | `newest` | the names of the newest object of each kind; the only object that changes |
+//! | `keys-K` | empty; K is the checksum of the keys for which the newest snapshot is encrypted |
 //!
-//! E is the ensemble's number (16 hexadecimal digits), the others have 20 decimal digits. An `entries` object: `CENT`, format
-//! (1), index of the entry before (8), the entries as a record of the log has them, CRC-32C of all so far (4).
+//! E is the ensemble's ID in 16 hexadecimal digits. I, R, T, F and L have 20 decimal digits. An `entries` object holds
+//! `CENT`, the format (1 byte), the previous entry's index (8 bytes), and the entries as in a log record. It ends with
+//! a CRC-32C of all these (4 bytes).
 //!
-//! It may not know where objects lie: that is an [`ObjectStore`].
+//! Only `object_store` and `place` may access the file system, and only `worker` may read a clock.
 
 mod ensembles;
 mod entries;
@@ -47,13 +73,13 @@ use node::Batch;
 
 const MAGIC: &[u8; 4] = b"CENT";
 const FORMAT: u8 = 1;
-/// The longest `entries` object that is read.
+/// The longest `entries` object that is read, in bytes.
 const ENTRIES_BYTES_MAX: u64 = 1 << 30;
-/// The first bytes of a file that age has encrypted.
+/// The first bytes of a file that the tool `age` has encrypted.
 pub const AGE_HEADER: &[u8] = b"age-encryption.org/";
 const UNPOISONED: &str = "no thread of the backup panics";
 
-/// The name of an object, understood. Sorts by ensemble, then by place in the log.
+/// A parsed object name. Snapshots sort before entries, and each kind sorts by ensemble and then by log index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Object {
     Snapshot { ensemble: u64, index: u64, revision: u64, time_milliseconds: u64 },
@@ -75,18 +101,18 @@ impl Object {
         ensemble
     }
 
-    /// The last entry that it holds.
+    /// The index of the last entry that the object covers.
     fn last(self) -> u64 {
         let (Object::Snapshot { index: last, .. } | Object::Entries { last, .. }) = self;
         last
     }
 
-    /// Whether it is of this ensemble, and of a later moment than this entry.
-    fn goes_on_behind(self, of: u64, entry: u64) -> bool {
+    /// Whether the object belongs to the ensemble `of`, and covers an index after `entry`.
+    fn extends_past(self, of: u64, entry: u64) -> bool {
         self.ensemble() == of && self.last() > entry
     }
 
-    /// `None` for what is no object of an archive.
+    /// Returns `None` unless the name is that of a snapshot or of entries.
     pub(crate) fn parse(name: &str) -> Option<Object> {
         let (numbers, kind) = name.split_once('.')?;
         let mut numbers = numbers.split('-');
@@ -102,12 +128,13 @@ impl Object {
             "entries" => Object::Entries { ensemble, first: number()?, last: number()? },
             _ => return None,
         };
-        // There is one way to write a name.
+        // Accept only the canonical spelling.
         (object.name() == name).then_some(object)
     }
 }
 
-/// Whether an ensemble at `revision` may be a restore of one at `origin`. A restore jumps by twice this or more.
+/// Whether an ensemble at `revision` may have been restored from one at the revision `origin`. A restore advances the
+/// revision by at least twice the threshold here.
 fn may_descend(revision: u64, origin: u64) -> bool {
     revision.saturating_sub(origin) >= 500_000_000
 }
@@ -116,7 +143,7 @@ fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{name}: {problem}"))
 }
 
-/// Opens an object. An error has its name, and keeps its kind.
+/// Opens an object, and rejects one that is still encrypted. An error names the object and keeps its `ErrorKind`.
 fn open<'s>(store: &'s mut dyn ObjectStore, name: &str) -> io::Result<impl Read + use<'s>> {
     let failed = |problem: io::Error| io::Error::new(problem.kind(), format!("{name}: {problem}"));
     let mut source = store.open(name).map_err(failed)?;
@@ -142,7 +169,7 @@ fn encode_entries(previous: u64, entries: &[Entry<Batch>]) -> Bytes {
 
 /// The index of the entry before, and the entries.
 fn decode_entries(mut bytes: Bytes) -> io::Result<(u64, Vec<Entry<Batch>>)> {
-    let damaged = |what| io::Error::other(format!("corrupt list of entries: {what}"));
+    let damaged = |reason| io::Error::other(format!("corrupt list of entries: {reason}"));
     let content = bytes.len().checked_sub(4).ok_or_else(|| damaged("it is too short"))?;
     let checksum = bytes.split_off(content);
     if checksum[..] != crc32c::crc32c(&bytes).to_le_bytes() {

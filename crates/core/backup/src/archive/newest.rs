@@ -1,7 +1,7 @@
-//! The object `newest`: names the newest objects of an archive, so that a restore notices if they are gone. It may not know
-//! when it is written.
+//! The object `newest`, which names the newest objects of an archive, so that a restore notices if they are gone.
 //!
-//! Invariant: **it is put after the objects that it names.** So it may be out of date, but never promises too much.
+//! Invariant: **`newest` is written after the objects that it names.** So it may be stale, but it never names an object
+//! that was not written.
 
 use std::io::{self, Read as _};
 
@@ -12,7 +12,7 @@ use super::{Object, ObjectStore, named, open};
 pub(super) const NEWEST: &str = "newest";
 const BYTES_MAX: u64 = 4096;
 
-/// Its lines: the time, the name of each object, and the CRC-32C of those lines.
+/// The content of `newest`. Its lines are the time, the name of each object, and the CRC-32C of those lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Newest {
     /// The leader's time of the last change that the member had applied.
@@ -45,7 +45,7 @@ impl Newest {
         (newest.encode() == bytes).then_some(newest)
     }
 
-    /// It names nothing in the archive of an older version.
+    /// Reads the object. Archives of older versions lack it, which gives an empty value.
     pub(super) fn read(store: &mut dyn ObjectStore) -> io::Result<Newest> {
         let source = match open(store, NEWEST) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Newest::default()),

@@ -1,5 +1,5 @@
-//! Object store of an archive, and its implementation as a folder. An object is put once, as a whole, and never changed.
-//! A listing has only whole objects. Nothing here knows what an object holds.
+//! The object store of an archive, and its implementation as a folder. Each put is atomic, so a listing has only
+//! complete objects.
 
 use std::io::{self, IoSlice, Read};
 use std::path::Path;
@@ -10,59 +10,59 @@ use log::{Folder, FolderError, Storage, crash_site};
 
 use super::UNPOISONED;
 
-/// A place for objects with names.
+/// A store of named objects with opaque content.
 pub trait ObjectStore: Send {
-    /// The names of all objects directly in this place, in order.
+    /// The sorted names of all objects, without those in subfolders.
     ///
     /// # Errors
-    /// The place's own.
+    /// The store fails.
     fn list(&mut self) -> io::Result<Vec<String>>;
 
-    /// Shows the same names one by one, in any order. A store with long listings does so without holding them all.
+    /// Calls `visit` with each name of `list`, in any order. A store with long listings streams them to save memory.
     ///
     /// # Errors
-    /// The place's own.
-    fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
-        self.list()?.iter().for_each(|name| show(name));
+    /// The store fails.
+    fn visit(&mut self, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
+        self.list()?.iter().for_each(|name| visit(name));
         Ok(())
     }
 
-    /// Puts an object there, durably, in place of one of the same name, and gives its length in bytes. After an error it
-    /// may or may not be there, as a whole.
+    /// Durably writes an object, replacing one of the same name, and returns its length in bytes. After an error, the
+    /// write has taken effect completely or not at all.
     ///
     /// # Errors
-    /// The place's own.
+    /// The store fails.
     fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64>;
 
-    /// An object, to be read from its first byte on.
+    /// Opens an object for sequential reading.
     ///
     /// # Errors
-    /// The place's own; also that there is none of this name.
+    /// The store fails, or the object does not exist.
     fn open(&mut self, name: &str) -> io::Result<Box<dyn Read + '_>>;
 
     /// Removes an object.
     ///
     /// # Errors
-    /// The place's own.
+    /// The store fails.
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
     /// The names of the folders directly below, in order. `list` has none of their objects.
     ///
     /// # Errors
-    /// The place's own.
+    /// The store fails.
     fn folders(&mut self) -> io::Result<Vec<String>> {
         Ok(Vec::new())
     }
 
-    /// The size of the objects of the last `list`; 0 if a listing does not tell it.
+    /// The total bytes of the objects of the last `list`; 0 if the store's listings have no sizes.
     fn listed_bytes(&self) -> u64 {
         0
     }
 }
 
-/// What is not whole yet bears this behind its name.
+/// The name suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
-/// Bytes after which what was written is synced.
+/// A put syncs its file each time it has written this many bytes.
 const SYNC_EVERY: u64 = 4 << 20;
 
 /// A folder of files. Several stores can share it: each holds the mutex only for one step.
@@ -72,22 +72,22 @@ impl FolderStore {
     /// Opens the folder for one writer, creating it if need be.
     ///
     /// # Errors
-    /// Somebody else writes there, or the system refuses.
+    /// Another writer holds the lock, or a system call fails.
     pub fn open(path: &Path) -> io::Result<FolderStore> {
         FolderStore::over(Folder::open(path).map_err(io::Error::other)?)
     }
 
-    /// The same, but it shares the folder with the stores of `held` while one of them is left.
+    /// Like `open`, but shares the folder and its lock with the stores behind `held`, if one of them still exists.
     pub(super) fn shared(path: &Path, held: &mut Weak<Mutex<Folder>>) -> io::Result<FolderStore> {
         let store = held.upgrade().map_or_else(|| FolderStore::open(path), |folder| Ok(FolderStore(folder)))?;
         *held = Arc::downgrade(&store.0);
         Ok(store)
     }
 
-    /// Opens the folder to read, whoever writes there.
+    /// Opens the folder read-only, without the lock.
     ///
     /// # Errors
-    /// There is none, or the system refuses.
+    /// The folder does not exist, or a system call fails.
     pub fn look(path: &Path) -> io::Result<FolderStore> {
         let folder = Folder::inspect(path).map_err(|error| match &error {
             FolderError::NotOpened { source, .. } => io::Error::new(source.kind(), error),
@@ -98,10 +98,10 @@ impl FolderStore {
 }
 
 impl<S: Storage> FolderStore<S> {
-    /// Over a folder that nobody else writes to.
+    /// Wraps a folder that has no other writer, and removes its unfinished objects.
     ///
     /// # Errors
-    /// What is left of an object that was not finished cannot be removed.
+    /// The folder cannot be listed, or an unfinished object cannot be removed.
     pub(crate) fn over(mut folder: S) -> io::Result<FolderStore<S>> {
         for name in folder.list()?.iter().filter(|name| name.ends_with(UNFINISHED)) {
             folder.remove(name)?;
@@ -113,7 +113,7 @@ impl<S: Storage> FolderStore<S> {
         self.0.lock().expect(UNPOISONED)
     }
 
-    /// Writes an object under the one name, and gives it the other when it is whole and durable.
+    /// Writes and syncs the file `unfinished`, then renames it to `name`.
     fn write(&mut self, unfinished: &str, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
         let created = self.folder().create(unfinished);
         let file = match created {
@@ -157,7 +157,7 @@ impl<S: Storage> ObjectStore for FolderStore<S> {
         let unfinished = format!("{name}{UNFINISHED}");
         let put = self.write(&unfinished, name, pieces);
         if put.is_err() {
-            // It may fill the disk. What cannot be removed now is removed when the folder is opened again.
+            // The partial file may fill the disk. If this removal fails, the next open removes the file.
             let _ = self.folder().remove(&unfinished);
         }
         put

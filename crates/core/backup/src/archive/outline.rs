@@ -1,17 +1,18 @@
-//! Outline of an archive: its listing, with each run of `entries` objects as one. It takes memory for each full copy and each gap,
-//! not for each object. It may not know what objects hold.
+//! A compact listing of an archive, in which each *run* of consecutive `entries` objects is merged into one. Its memory
+//! grows with the snapshots and gaps, not with the number of objects.
 
 use std::io;
 
 use super::newest::NEWEST;
 use super::{Object, ObjectStore};
 
-/// The empty object `keys-CHECKSUM` tells a member, which cannot decrypt, for which keys the newest full copy is encrypted.
+/// The prefix of the empty object `keys-CHECKSUM`, which identifies the encryption keys of the newest snapshot. A
+/// member needs it because it cannot decrypt its own backup.
 pub(super) const KEYS: &str = "keys-";
 
 #[derive(Default)]
 pub(super) struct Outline {
-    /// The full copies and the runs of entries, sorted. A run is no real object.
+    /// The snapshots and the runs of entries, sorted. A merged run does not exist in the store under that name.
     pub(super) objects: Vec<Object>,
     /// The last real object of each run.
     pub(super) run_ends: Vec<Object>,
@@ -62,9 +63,9 @@ mod tests {
             Err(io::Error::other("the whole listing takes too much memory"))
         }
 
-        fn visit(&mut self, show: &mut dyn FnMut(&str)) -> io::Result<()> {
+        fn visit(&mut self, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
             let objects = (0..100_000).filter(|number| *number != 500).map(entries);
-            objects.chain([COPY]).for_each(|object| show(&object.name()));
+            objects.chain([COPY]).for_each(|object| visit(&object.name()));
             Ok(())
         }
 

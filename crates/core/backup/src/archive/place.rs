@@ -1,5 +1,4 @@
-//! Place of an archive: opens its store, once for each thread that works there. It may not know what kind of store that is,
-//! unless it is a folder.
+//! The location of an archive: a folder or a URL. Each thread opens its own [`ObjectStore`] from it.
 
 use std::fmt;
 use std::io;
@@ -9,10 +8,10 @@ use std::sync::{Arc, Mutex, Weak};
 use super::{FolderStore, ObjectStore, UNPOISONED};
 
 type Store = Box<dyn ObjectStore>;
-/// Takes the folder below the root, and whether the store is to write.
+/// Opens a store. The arguments are the subfolder, and whether the store must be writable.
 type Open = dyn Fn(&str, bool) -> io::Result<Store> + Send + Sync;
 
-/// The place of a continuous backup, or of those of several members. Only opening it touches a disk.
+/// The location of one member's archive, or of a folder with several archives. Creating a `Place` does no I/O.
 #[derive(Clone)]
 pub struct Place {
     root: String,
@@ -43,7 +42,8 @@ impl Place {
         Place { root, path, folder: String::new(), keys: None, open: Arc::new(open) }
     }
 
-    /// The place with this URL. `open` takes the name of a folder directly below it, or an empty one for the place itself.
+    /// The place with this URL. `open` takes the name of a folder directly below it, or an empty one for the place
+    /// itself.
     pub fn new(url: &str, open: impl Fn(&str) -> Store + Send + Sync + 'static) -> Place {
         let open = Arc::new(move |folder: &str, _: bool| Ok(open(folder)));
         Place { root: url.trim_end_matches('/').to_owned(), path: None, folder: String::new(), keys: None, open }
@@ -79,7 +79,7 @@ impl Place {
     /// The place itself and the folders directly below it. Each may hold the backup of a member.
     ///
     /// # Errors
-    /// The store's own.
+    /// The store fails.
     pub fn with_folders(&self) -> io::Result<Vec<Place>> {
         let mut folders = if self.folder.is_empty() { self.read()?.folders()? } else { Vec::new() };
         // File systems have folders of their own.
@@ -87,10 +87,10 @@ impl Place {
         Ok(std::iter::once(self.clone()).chain(folders.iter().map(|folder| self.below(folder))).collect())
     }
 
-    /// Opens it to read, while another process may write there.
+    /// Opens the store for reading. Another process may be writing to it.
     ///
     /// # Errors
-    /// The store's own.
+    /// The store fails.
     pub fn read(&self) -> io::Result<Store> {
         (self.open)(&self.folder, false)
     }

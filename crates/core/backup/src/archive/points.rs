@@ -2,21 +2,21 @@
 
 use super::Object;
 
-/// Which moment is wanted.
+/// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// The newest that there is.
+    /// The newest state in the archive.
     Newest,
-    /// The last at which the state had this revision.
+    /// The last state with this revision.
     Revision(u64),
-    /// This one, by the leaders' clocks, in milliseconds since 1970: everything that was decided up to then.
+    /// The state with all changes up to this time, in milliseconds since 1970 by the leaders' clocks.
     UnixMilliseconds(u64),
 }
 
-/// A moment that an archive gives back.
+/// A point in an ensemble's history that can be restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RestorePoint {
-    /// The entry behind which it is.
+    /// The index of the last applied entry.
     pub index: u64,
     /// Its revision.
     pub revision: u64,
@@ -24,7 +24,7 @@ pub struct RestorePoint {
     pub unix_milliseconds: u64,
 }
 
-/// The moments of an ensemble's snapshots.
+/// The restore points of the snapshots of the ensemble `of`.
 pub(super) fn points(objects: &[Object], of: u64) -> impl Iterator<Item = RestorePoint> {
     objects.iter().filter_map(move |object| match *object {
         Object::Snapshot { ensemble, index, revision, time_milliseconds } if ensemble == of => {
@@ -34,7 +34,7 @@ pub(super) fn points(objects: &[Object], of: u64) -> impl Iterator<Item = Restor
     })
 }
 
-/// Up to which entry the entries of an ensemble follow this one without a hole. The objects come in the order of their names.
+/// The index up to which entries of the ensemble `of` follow the index `from` without a gap. `objects` are sorted.
 pub(super) fn reach(objects: &[Object], of: u64, from: u64) -> u64 {
     let mut reached = from;
     for object in objects {

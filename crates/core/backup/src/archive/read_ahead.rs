@@ -1,5 +1,5 @@
-//! Reads objects of entries ahead of a restore. A day has 17,280 of them, and each request to a store takes its time. It may not
-//! know what becomes of the entries.
+//! Prefetches `entries` objects for a restore, to hide the store's latency. At the default interval, one day has 17,280
+//! of them.
 
 use std::io;
 use std::sync::mpsc::sync_channel;
@@ -10,14 +10,14 @@ use raft::Entry;
 use super::entries::{entries_in, read_bytes, read_entries};
 use super::{Object, Place};
 
-/// Threads that read. Each holds one object at a time.
+/// The number of reader threads. Each holds one object at a time.
 pub(super) const READERS: usize = 8;
-/// An object of this size or more is read at its turn, so that only one of them is in memory.
+/// An object of at least this size is not prefetched whole, so that only one large object is in memory.
 const LARGE_BYTES: u64 = 512 << 10;
 
 type Read = io::Result<Vec<Entry<Batch>>>;
 
-/// The entries of each object, in order. An error shows only at the turn of its object. The threads end after the iterator.
+/// Yields the entries or the error of each object, in order. The threads end when the iterator is dropped.
 pub(super) fn read_ahead(place: &Place, objects: Vec<Object>) -> io::Result<Box<dyn Iterator<Item = Read>>> {
     let mut store = place.read()?;
     if objects.len() <= READERS {

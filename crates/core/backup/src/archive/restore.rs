@@ -1,5 +1,4 @@
-//! From the objects of an archive to the state of some moment. It may not know where the objects lie, or what becomes of
-//! the state.
+//! Point-in-time restore: loads a snapshot from an archive, and replays entries up to a target revision or time.
 
 use std::cmp::Reverse;
 use std::io::{self, BufReader};
@@ -19,32 +18,32 @@ use node::{Protocol, load_stream};
 /// Bytes that are read at a time.
 const READ_AHEAD: usize = 256 << 10;
 
-/// A state that was made again.
+/// A restored state and its source.
 pub struct Restored {
     /// The state.
     pub state: State,
-    /// The term and the index of the last entry that is part of it, in whole or in part.
+    /// The term and the index of the last completely applied entry. The term is 0 if no entry followed the snapshot.
     pub last: (u64, u64),
-    /// The ensemble's number.
+    /// The ensemble's ID.
     pub ensemble_id: u64,
-    /// The folder that it comes from.
+    /// The archive that the state was read from.
     pub from: Place,
     /// The other ensembles of the archive, with the time of the last change of each. Empty if the ensemble was named.
     pub others: Vec<(u64, u64)>,
 }
 
 impl Restored {
-    fn moment(&self) -> RestorePoint {
+    fn point(&self) -> RestorePoint {
         let revision = self.state.revision();
         let unix_milliseconds = self.state.time_milliseconds();
         RestorePoint { index: self.last.1, revision, unix_milliseconds }
     }
 }
 
-/// Why an archive does not give a moment back.
+/// The reason why a restore fails.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// What was decided between two moments is not there, and the one that is wanted lies there or may do so.
+    /// The archive has a gap, and the target is or may be in it.
     #[error(
         "gap in the backup from entry {} (revision {}){}: missing {missing}",
         before.index,
@@ -52,40 +51,41 @@ pub enum RestoreError {
         behind.map_or(String::new(), |behind| format!(" to entry {} (revision {})", behind.index, behind.revision))
     )]
     Hole {
-        /// The last one before the hole.
+        /// The last restore point before the gap.
         before: RestorePoint,
-        /// The first one behind it, if anything behind it can be restored.
+        /// The first restore point after the gap, if any.
         behind: Option<RestorePoint>,
-        /// The names of the objects that would fill it.
+        /// The names of the objects that would fill the gap.
         missing: String,
     },
-    /// The wanted time lies behind the last change. Nothing tells whether the cluster was idle since, or the backup had stopped.
+    /// The target time is after the last change. The archive cannot show whether the cluster was idle or the backup had
+    /// stopped.
     #[error("the backup ends at entry {} (revision {}), before this time", end.index, end.revision)]
     Ended {
-        /// The last moment.
+        /// The last restore point.
         end: RestorePoint,
     },
-    /// It does not reach that moment, or what is needed is damaged or missing.
+    /// The archive does not cover the target, or a needed object is damaged or missing.
     #[error(transparent)]
     Failed(#[from] io::Error),
 }
 
-/// A whole state that an archive holds.
+/// A snapshot in an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ArchiveState {
-    /// The ensemble's number.
+    /// The ensemble's ID.
     pub ensemble_id: u64,
-    /// It is the state behind this entry.
+    /// The index of the last entry in the snapshot.
     pub index: u64,
     /// Its revision.
     pub revision: u64,
     /// The leader's time of its last change, in milliseconds since 1970.
     pub unix_milliseconds: u64,
-    /// From it on, every moment up to this entry can be restored.
+    /// The index up to which entries follow the snapshot without a gap.
     pub reaches: u64,
 }
 
-/// All whole states in an archive, by ensemble and in the order of its log.
+/// All snapshots in an archive, sorted by ensemble and index.
 ///
 /// # Errors
 /// The archive cannot be listed.
@@ -104,13 +104,14 @@ pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveState>> {
     Ok(objects.iter().filter_map(state).collect())
 }
 
-/// Makes the state of a moment again. With several ensembles in the archive it is that of the one that is named, or else
-/// of the last one that had the moment. Of several members' folders it uses the one that reaches furthest and has the moment.
+/// Restores the state at `until`. Without `ensemble`, it chooses the latest ensemble that covers the target. Among the
+/// members' archives that cover the target, it uses the one that reaches furthest.
 ///
-/// Invariant: **no earlier moment is given back while an object of any member shows that a later one was backed up.**
+/// Invariant: **a restore never stops short of its target if an object of any member shows later entries.**
 ///
 /// # Errors
-/// The archive does not reach that moment or has a hole there; or what is needed is damaged or missing, with its name.
+/// The target is outside the archive or in a gap, or a needed object is damaged or missing. The error names that
+/// object.
 pub fn restore(
     place: &Place,
     protocols: &[Arc<dyn Protocol>],
@@ -126,7 +127,7 @@ pub fn restore(
         let (restored, is_reached) = replay(listing, start, protocols, until)?;
         match if is_reached { Ok(()) } else { check_end(listing, &listings, &restored, until) } {
             Ok(()) => return Ok(Restored { others, ..restored }),
-            // Another member may have been there at that time.
+            // Another member's archive may cover this gap.
             Err(hole @ RestoreError::Hole { .. }) if until != Until::Newest => first_hole = first_hole.or(Some(hole)),
             Err(error) => return Err(error),
         }
@@ -134,7 +135,8 @@ pub fn restore(
     Err(first_hole.unwrap_or_else(|| no_start(&listings, ensemble, until).into()))
 }
 
-/// Goes from the snapshot `start` to the moment, or as far as entries follow. True if the moment is certainly reached.
+/// Loads the snapshot `start`, and applies entries up to the target or the first gap. The flag is true if the target is
+/// certainly reached.
 fn replay(
     listing: &Listing,
     start: Object,
@@ -145,19 +147,19 @@ fn replay(
     let from = listing.place.clone();
     let mut state = read_state(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
     let mut last = LogId::new(Term(0), Index(start.last()));
-    let mut way = Vec::new();
+    let mut to_replay = Vec::new();
     let mut reached = start.last();
     for object in &listing.objects {
-        // What lies behind a hole is reached from a later snapshot.
+        // Entries after a gap need a later snapshot.
         if matches!(*object, Object::Entries { first, .. } if first <= reached.saturating_add(1))
-            && object.goes_on_behind(ensemble_id, reached)
+            && object.extends_past(ensemble_id, reached)
         {
             reached = object.last();
-            way.push(*object);
+            to_replay.push(*object);
         }
     }
     let mut is_reached = false;
-    'objects: for (object, entries) in way.iter().zip(read_ahead(&from, way.clone())?) {
+    'objects: for (object, entries) in to_replay.iter().zip(read_ahead(&from, to_replay.clone())?) {
         let &Object::Entries { first, last: end, .. } = object else { continue };
         for (index, entry) in (first..=end).zip(entries.map_err(|problem| listing.failure(problem))?) {
             if index <= last.index.0 {
@@ -189,13 +191,13 @@ fn read_state(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn 
     Ok(state)
 }
 
-/// Whether the end of the entries of `own` is the wanted moment.
+/// The replay has run out of entries in `own`. Checks that the target is reached, and that no archive has later ones.
 fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) -> Result<(), RestoreError> {
     let ensemble = restored.ensemble_id;
-    let end = restored.moment();
+    let end = restored.point();
     for listing in std::iter::once(own).chain(all) {
         listing.refuse_renamed(ensemble, end.index)?;
-        if let Some(missing) = listing.missing_behind(ensemble, end.index) {
+        if let Some(missing) = listing.missing_after(ensemble, end.index) {
             let states = all.iter().flat_map(|listing| points(&listing.objects, ensemble));
             let behind = states.filter(|point| point.index > end.index).min_by_key(|point| point.index);
             return Err(RestoreError::Hole { before: end, behind, missing });
@@ -216,7 +218,7 @@ fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) 
     }
 }
 
-/// The newest snapshot at or before the moment.
+/// The newest snapshot at or before the target.
 fn choose(objects: &[Object], ensemble: u64, until: Until) -> Option<Object> {
     let early_enough = points(objects, ensemble).filter(|point| match until {
         Until::Newest => true,
@@ -227,7 +229,7 @@ fn choose(objects: &[Object], ensemble: u64, until: Until) -> Option<Object> {
     Some(Object::Snapshot { ensemble, index, revision, time_milliseconds: unix_milliseconds })
 }
 
-/// Why no member has a snapshot at or before the moment.
+/// The error that explains why no member has a snapshot at or before the target.
 fn no_start(listings: &[Listing], ensemble: u64, until: Until) -> io::Error {
     let lost = listings.iter().find_map(|listing| Some((listing, choose(&listing.lost, ensemble, until)?)));
     if let Some((listing, object)) = lost {
@@ -245,7 +247,7 @@ fn no_start(listings: &[Listing], ensemble: u64, until: Until) -> io::Error {
     })
 }
 
-/// Applies what was decided up to the moment. False if something was decided behind it.
+/// Applies the deltas up to the target. Returns false if it stopped at a delta after the target.
 fn apply(state: &mut State, deltas: &[bytes::Bytes], until: Until) -> io::Result<bool> {
     for bytes in deltas {
         let delta = Delta::decode(bytes).map_err(io::Error::other)?;

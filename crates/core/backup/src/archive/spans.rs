@@ -1,5 +1,5 @@
-//! Spans of an archive in which every moment can be restored. Reads the names of all objects, but the content of only a few, and
-//! of none if they are encrypted.
+//! Lists the *spans* of an archive: the ranges without a gap, in which every revision can be restored. It lists all
+//! objects, but reads only a few, and none if they are encrypted.
 
 use std::io;
 
@@ -10,21 +10,22 @@ use super::entries::read_entries;
 use super::{Object, ObjectStore, RestorePoint, named};
 use crate::BackupOptions;
 
-/// The objects that are read for one end of a span. An object without a change is rare: it holds only elections.
+/// The most objects that are read to find one end of a span. One is usually enough, unless it holds only elections.
 const READS_MAX: usize = 16;
 
 /// A part of an archive without a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchiveSpan {
-    /// The ensemble's number.
+    /// The ensemble's ID.
     pub ensemble_id: u64,
-    /// Its first snapshot. One of an empty state has the time of the first change, or 0 without a change.
+    /// The first snapshot. For a snapshot of the empty state, the time is that of the first change, or 0 without one.
     pub start: RestorePoint,
-    /// Its last change. In an encrypted archive it is the last one that is known: of a snapshot, or of the running member.
+    /// The last change. For an encrypted archive, it is the last one known from a snapshot's name or the running
+    /// member.
     pub end: RestorePoint,
     /// The number of its snapshots.
     pub snapshots: u64,
-    /// The error of an object that was read. The others are not checked.
+    /// The error from reading an object at one end of the span. Objects in between are not checked.
     pub problem: Option<String>,
 }
 
@@ -39,7 +40,7 @@ pub struct ArchiveSpans {
     pub listed_bytes: u64,
 }
 
-/// A span as the names tell it. Its end is its last snapshot.
+/// A span derived from object names alone. It ends at its last snapshot until the entries are read.
 struct Run<'a> {
     span: ArchiveSpan,
     /// The last entry that follows without a gap.
@@ -126,7 +127,7 @@ impl Run<'_> {
     }
 }
 
-/// The moments after the first and after the last change in an object of entries.
+/// The restore points after the first and the last change in an `entries` object.
 fn changes(store: &mut dyn ObjectStore, object: Object) -> io::Result<Option<(RestorePoint, RestorePoint)>> {
     let Object::Entries { first, last, .. } = object else { return Ok(None) };
     let mut found = None;

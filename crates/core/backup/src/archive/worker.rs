@@ -1,9 +1,10 @@
-//! Keeps an archive up to date: takes the entries that were committed here, and has them put there every few seconds. Nobody
-//! waits for it: entries wait in the log, and a state takes the place of purged ones. Where they cannot be put it tries again:
-//! with entries every few seconds, with states after pauses that grow.
+//! The threads of the continuous backup. They receive the member's applied entries, and upload them every few seconds.
 //!
-//! The worker's own thread never touches the store, so it can end while the store hangs. One more thread puts the entries, and
-//! another one a full copy, so that a slow copy makes no gap.
+//! The member never waits for them: pending entries stay in its log, and a full copy (a snapshot) replaces purged ones.
+//! Failed uploads of entries are retried at each flush, and full copies with exponential backoff.
+//!
+//! The main thread never calls the store, so it can end while the store hangs. A second thread uploads the entries. A
+//! third uploads a full copy, so that a slow copy causes no gap.
 
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -21,44 +22,44 @@ use crate::BackupOptions;
 use member::Archived;
 use node::{AppliedEntries, Handle, View, lower_priority};
 
-/// The longest that states rest after one that failed.
-const REST_MAX: Duration = Duration::from_secs(600);
+/// The longest backoff after a failed full copy.
+const BACKOFF_MAX: Duration = Duration::from_secs(600);
 /// How long a stopping member waits for a put.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
-/// During a put, the worker looks this often whether the member has stopped.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// Applied entries that have not come after this time will not come: the member got them in a snapshot.
+/// How often the worker polls while it waits for an upload.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// If applied entries do not arrive within this time, the member must have received them in a snapshot.
 const OVERDUE: Duration = Duration::from_secs(5);
-/// The store is listed this often, to notice objects that something else has deleted.
+/// How often the store is listed, to detect objects that another program has deleted.
 const VERIFY_EVERY: Duration = Duration::from_secs(3600);
 
-/// What the worker's own thread works with.
+/// The state of the backup's main thread.
 pub(crate) struct ArchiveWorker {
-    keeper: Arc<Mutex<Keeper>>,
+    uploader: Arc<Mutex<Uploader>>,
     flush_interval: Duration,
     waiting: AppliedEntries,
     /// Ends the check before a bootstrap when it is dropped.
     _checking: Sender<()>,
 }
 
-/// What its threads share. The thread that puts entries holds the lock meanwhile.
-struct Keeper {
+/// The state that the threads share. The lock is held while entries are uploaded.
+struct Uploader {
     writer: ArchiveWriter,
     options: BackupOptions,
-    /// Opened anew after every failure: what lies there may be another file system by then.
+    /// Reopened after every failure, because another file system may be mounted at the path by then.
     store: Option<Box<dyn ObjectStore>>,
-    /// No state is begun before this moment: one that fails may have filled the disk before it did.
-    states_from: Instant,
-    /// How long they rested after the last failure.
-    rest: Duration,
+    /// No full copy starts before this time. Each failing attempt may fill the disk for a while.
+    next_copy_at: Instant,
+    /// The current backoff of full copies; zero after a success.
+    backoff: Duration,
     /// The last put of entries failed.
     is_failing: bool,
-    /// The last failure, until all is well again.
+    /// The last logged failure, until the backup works again.
     problem: Option<String>,
     is_deleting: bool,
     verified: Instant,
-    /// Since when no entry has followed this one, although the member has applied more.
-    silent: Option<(u64, Instant)>,
+    /// The last received index, and the time since which no entry has followed although the member has applied more.
+    stalled_at: Option<(u64, Instant)>,
     member: Handle,
 }
 
@@ -66,8 +67,8 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<JoinHan
     std::thread::Builder::new().name(name.into()).spawn(body)
 }
 
-fn lock(keeper: &Mutex<Keeper>) -> MutexGuard<'_, Keeper> {
-    keeper.lock().expect(UNPOISONED)
+fn lock(uploader: &Mutex<Uploader>) -> MutexGuard<'_, Uploader> {
+    uploader.lock().expect(UNPOISONED)
 }
 
 impl ArchiveWorker {
@@ -87,32 +88,32 @@ impl ArchiveWorker {
             spawn("backup-check", move || guard::run(&place, &member, &stopped))?;
         }
         let flush_interval = options.flush_interval;
-        let keeper = Keeper {
+        let uploader = Uploader {
             writer: ArchiveWriter::new(own, options.clone()),
             options,
             store: None,
-            states_from: Instant::now(),
-            rest: Duration::ZERO,
+            next_copy_at: Instant::now(),
+            backoff: Duration::ZERO,
             is_failing: false,
             problem: None,
             is_deleting: false,
             verified: Instant::now(),
-            silent: None,
+            stalled_at: None,
             member,
         };
         let worker =
-            ArchiveWorker { keeper: Arc::new(Mutex::new(keeper)), flush_interval, waiting, _checking: checking };
+            ArchiveWorker { uploader: Arc::new(Mutex::new(uploader)), flush_interval, waiting, _checking: checking };
         spawn("backup", move || worker.run())
     }
 
-    /// Works until the member stops, and puts the rest there then.
+    /// Runs until the member stops, then flushes the remaining entries.
     fn run(mut self) {
-        // The other threads inherit it.
+        // The threads that this one spawns inherit the priority.
         lower_priority();
         let mut due = Instant::now() + self.flush_interval;
         loop {
             let ends = self.take(due.saturating_duration_since(Instant::now()));
-            if ends || lock(&self.keeper).is_pressing() || Instant::now() >= due {
+            if ends || lock(&self.uploader).should_flush_early() || Instant::now() >= due {
                 if !self.flush() {
                     return;
                 }
@@ -122,19 +123,19 @@ impl ArchiveWorker {
                 break;
             }
         }
-        // Without this copy, the newest entries cannot be restored.
+        // Wait briefly for a running full copy, if the newest entries cannot be restored without it.
         let began = Instant::now();
-        while lock(&self.keeper).writer.awaits_copy() && began.elapsed() < STOP_TIMEOUT {
-            std::thread::sleep(LOOK_AGAIN);
+        while lock(&self.uploader).writer.awaits_copy() && began.elapsed() < STOP_TIMEOUT {
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits this long for the next entry. True if the member has stopped, and no entry is left to take.
     fn take(&mut self, timeout: Duration) -> bool {
-        let keeper = lock(&self.keeper);
-        let is_blocked = keeper.is_failing && keeper.writer.is_full();
-        let taken = keeper.writer.taken();
-        drop(keeper);
+        let uploader = lock(&self.uploader);
+        let is_blocked = uploader.is_failing && uploader.writer.is_full();
+        let taken = uploader.writer.taken();
+        drop(uploader);
         if is_blocked {
             // Further entries wait in the log.
             return self.waiting.stops_within(timeout);
@@ -144,31 +145,32 @@ impl ArchiveWorker {
             Ok(applied) => applied,
             Err(error) => return error == RecvTimeoutError::Disconnected,
         };
-        let mut keeper = lock(&self.keeper);
-        keeper.writer.take(applied);
-        if keeper.options.progress.lags_since().is_none() {
-            keeper.observe();
+        let mut uploader = lock(&self.uploader);
+        uploader.writer.take(applied);
+        if uploader.options.progress.lags_since().is_none() {
+            uploader.observe();
         }
         false
     }
 
-    /// Has the entries put there. False if the member has stopped, and the store is given up.
+    /// Uploads the pending entries on another thread, and waits. Returns false if the member has stopped and the upload
+    /// hangs.
     fn flush(&self) -> bool {
-        let patience = if lock(&self.keeper).is_failing { LOOK_AGAIN } else { STOP_TIMEOUT };
-        let keeper = Arc::clone(&self.keeper);
+        let timeout = if lock(&self.uploader).is_failing { POLL_INTERVAL } else { STOP_TIMEOUT };
+        let uploader = Arc::clone(&self.uploader);
         let (working, done) = channel::<()>();
         let thread = spawn("backup-put", move || {
-            bring_up_to_date(&keeper);
+            bring_up_to_date(&uploader);
             drop(working);
         });
         if let Err(error) = thread {
-            let mut keeper = lock(&self.keeper);
-            keeper.is_failing = true;
-            keeper.fail(&error);
+            let mut uploader = lock(&self.uploader);
+            uploader.is_failing = true;
+            uploader.fail(&error);
         }
-        while done.recv_timeout(LOOK_AGAIN) == Err(RecvTimeoutError::Timeout) {
+        while done.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             if self.waiting.stops_within(Duration::ZERO) {
-                let is_done = done.recv_timeout(patience) != Err(RecvTimeoutError::Timeout);
+                let is_done = done.recv_timeout(timeout) != Err(RecvTimeoutError::Timeout);
                 if !is_done {
                     warn!("the store of the backup does not answer: the member stops without its newest changes there");
                 }
@@ -179,42 +181,42 @@ impl ArchiveWorker {
     }
 }
 
-/// Puts the entries there, and begins a full copy if one is due.
-fn bring_up_to_date(shared: &Arc<Mutex<Keeper>>) {
-    let mut keeper = lock(shared);
-    // Published before the entries came here, so it is at least as new as they are.
-    let view = keeper.member.view();
-    keeper.notice_silence(&view);
-    keeper.observe();
-    let result = keeper.put_entries(&view);
-    let was_failing = keeper.is_failing;
-    keeper.is_failing = result.is_err();
-    keeper.report();
+/// Uploads the pending entries, and starts a full copy if one is due.
+fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
+    let mut uploader = lock(shared);
+    // The member publishes its view before it sends the entries here, so the view includes all pending entries.
+    let view = uploader.member.view();
+    uploader.detect_skipped_entries(&view);
+    uploader.observe();
+    let result = uploader.put_entries(&view);
+    let was_failing = uploader.is_failing;
+    uploader.is_failing = result.is_err();
+    uploader.report();
     if let Err(failure) = result {
-        keeper.store = None;
-        return keeper.fail(&failure);
+        uploader.store = None;
+        return uploader.fail(&failure);
     }
-    if !keeper.writer.lacks_state(&view) {
-        if was_failing && keeper.writer.is_restorable() {
-            // An idle cluster has nothing to put, and its status must not keep the failure.
-            keeper.member.archived(Archived::Entries { last: keeper.writer.saved(), bytes: 0 });
+    if !uploader.writer.is_copy_due(&view) {
+        if was_failing && uploader.writer.is_restorable() {
+            // An idle cluster has no entries to upload. This empty report clears the failure from its status.
+            uploader.member.archived(Archived::Entries { last: uploader.writer.saved(), bytes: 0 });
         }
-        if !keeper.writer.is_copying() {
-            keeper.recover();
+        if !uploader.writer.is_copying() {
+            uploader.recover();
         }
-    } else if Instant::now() >= keeper.states_from {
-        let copy = keeper.writer.begin_copy(&view);
+    } else if Instant::now() >= uploader.next_copy_at {
+        let copy = uploader.writer.begin_copy(&view);
         let object = copy.object;
         let shared = Arc::clone(shared);
-        let options = keeper.options.clone();
+        let options = uploader.options.clone();
         if let Err(error) = spawn("backup-copy", move || put_copy(&shared, &options, copy)) {
-            keeper.finish_copy(object, &Err(error));
+            uploader.finish_copy(object, &Err(error));
         }
     }
 }
 
-/// Puts a full copy there, and deletes expired objects. It deletes also after a failure, for that may make room.
-fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
+/// Uploads a full copy, then deletes expired objects. It deletes after a failed upload too, which may free space.
+fn put_copy(shared: &Mutex<Uploader>, options: &BackupOptions, copy: FullCopy) {
     let object = copy.object;
     let now_milliseconds = copy.time_milliseconds;
     let mut store = match options.place.write() {
@@ -236,18 +238,18 @@ fn put_copy(shared: &Mutex<Keeper>, options: &BackupOptions, copy: FullCopy) {
         is_expired.map_or(Ok(()), |is_expired| expiry::remove_expired(&mut *store, is_expired)).and(noted)
     });
     if let Err(why) = deleted {
-        // No failure of the backup: a bucket with object lock refuses deletes.
+        // This does not count as a backup failure, because a bucket with object lock refuses deletes.
         warn!("cannot delete expired objects of the backup, retrying after the next full copy: {why}");
     }
     lock(shared).is_deleting = false;
 }
 
-impl Keeper {
-    /// Whether something should be put there before its time: much waits, or no moment until then could be restored. Nothing
-    /// is pressing where the last attempt failed.
-    fn is_pressing(&self) -> bool {
-        let needs_state = self.writer.is_broken_off() && Instant::now() >= self.states_from;
-        !self.is_failing && (self.writer.is_full() || needs_state)
+impl Uploader {
+    /// Whether to flush early: the pending entries fill an object, or the archive needs a full copy to continue. Always
+    /// false after a failed flush.
+    fn should_flush_early(&self) -> bool {
+        let needs_copy = self.writer.needs_copy_to_continue() && Instant::now() >= self.next_copy_at;
+        !self.is_failing && (self.writer.is_full() || needs_copy)
     }
 
     fn put_entries(&mut self, view: &View) -> io::Result<()> {
@@ -263,33 +265,34 @@ impl Keeper {
         Ok(())
     }
 
-    fn notice_silence(&mut self, view: &View) {
+    fn detect_skipped_entries(&mut self, view: &View) {
         let taken = self.writer.taken();
         if view.index <= taken.max(self.writer.saved()) || self.writer.is_full() {
-            self.silent = None;
-        } else if let Some((_, since)) = self.silent.filter(|(last, _)| *last == taken) {
+            self.stalled_at = None;
+        } else if let Some((_, since)) = self.stalled_at.filter(|(last, _)| *last == taken) {
             if since.elapsed() >= OVERDUE {
                 self.writer.expect_no_entries();
             }
         } else {
-            self.silent = Some((taken, Instant::now()));
+            self.stalled_at = Some((taken, Instant::now()));
         }
     }
 
     fn finish_copy(&mut self, object: Object, result: &io::Result<u64>) {
         self.writer.finish_copy(object, result);
-        self.rest = if result.is_ok() { Duration::ZERO } else { longer(self.rest, self.options.flush_interval) };
-        self.states_from = Instant::now() + self.rest;
+        self.backoff =
+            if result.is_ok() { Duration::ZERO } else { next_backoff(self.backoff, self.options.flush_interval) };
+        self.next_copy_at = Instant::now() + self.backoff;
         self.report();
         if let Err(failure) = result {
             self.fail(failure);
         }
     }
 
-    /// Tells the member what was put there. The lag is up to date by then.
+    /// Updates the lag, then reports the finished uploads to the member.
     fn report(&mut self) {
         self.observe();
-        self.writer.news().into_iter().for_each(|archived| self.member.archived(archived));
+        self.writer.take_reports().into_iter().for_each(|archived| self.member.archived(archived));
     }
 
     fn observe(&self) {
@@ -306,9 +309,9 @@ impl Keeper {
 
     fn fail(&mut self, failure: &io::Error) {
         let why = failure.to_string();
-        // Each attempt may have another object.
+        // Compare without the object's name, which changes between attempts, so that one cause is logged once.
         let reason =
-            why.split_once(": ").filter(|(name, _)| Object::parse(name).is_some()).map_or(&*why, |(_, rest)| rest);
+            why.split_once(": ").filter(|(name, _)| Object::parse(name).is_some()).map_or(&*why, |(_, cause)| cause);
         if self.problem.as_deref() != Some(reason) {
             warn!("backup failing: {why}");
         }
@@ -323,7 +326,7 @@ impl Keeper {
     }
 }
 
-/// How long states rest after another failure: at first until the next entries are due.
-fn longer(rest: Duration, flush_interval: Duration) -> Duration {
-    (rest * 2).clamp(flush_interval, flush_interval.max(REST_MAX))
+/// Doubles the backoff of full copies, starting at the flush interval.
+fn next_backoff(backoff: Duration, flush_interval: Duration) -> Duration {
+    (backoff * 2).clamp(flush_interval, flush_interval.max(BACKOFF_MAX))
 }

@@ -1,8 +1,8 @@
-//! Writer of an archive: appends entries in order, and begins a full copy where one is missing. It may not
-//! know threads, clocks or where objects lie. After an error everything still waits that was not put there, and it may be asked
-//! again.
+//! The writer of an archive: batches entries into objects, and decides when a full copy (a snapshot) is needed. It has
+//! no threads or clocks. After an error the entries stay pending, and the caller can retry.
 //!
-//! Entries go on while a full copy is under way. Invariant: **entries are reported only once a full copy before them is there.**
+//! Entries are also uploaded during a full copy. Invariant: **entries are reported as backed up only once a full copy
+//! before them is stored.**
 
 use std::io;
 
@@ -20,37 +20,37 @@ use crate::backup_file::backup_pieces;
 use member::Archived;
 use node::{AppliedEntry as Applied, Batch, View};
 
-/// Bytes that make an object worth putting before its time.
+/// Pending entries of this total size are uploaded before the flush interval ends.
 const OBJECT_BYTES: usize = 4 << 20;
-/// Bytes that wait at most; what comes then is left out.
+/// The limit of pending bytes. Further entries are dropped, and a full copy replaces them.
 const WAITING_BYTES_MAX: usize = 2 * OBJECT_BYTES;
 
-/// Puts together what goes into an archive.
+/// Decides which objects to write to one member's archive.
 pub(super) struct ArchiveWriter {
     own: NodeId,
     options: BackupOptions,
-    /// Unknown until the archive was looked at, and if it holds nothing of this ensemble.
+    /// `None` until the archive is listed, and while it has no snapshot of this ensemble.
     progress: Option<Progress>,
-    /// The newest entry that was taken in or left out; 0 before the first.
+    /// The index of the newest entry that was accepted or dropped; 0 before the first.
     taken: u64,
-    /// What is not there yet: entries that follow each other, from `first` on.
+    /// Consecutive entries that are not uploaded yet, from the index `first` on.
     waiting: Vec<Entry<Batch>>,
     first: u64,
     waiting_bytes: usize,
-    /// Entries are missing behind those that wait: only a state can go on from here.
-    left_out: bool,
-    /// The member has applied entries that do not come here.
+    /// Entries are missing after the pending ones, so only a full copy can continue the archive.
+    has_gap: bool,
+    /// The member has applied entries that the writer will never receive.
     expects_no_entries: bool,
     /// The newest full copy is encrypted in another way than new objects are.
     has_other_keys: bool,
     is_copying: bool,
     /// The newest entry that can be restored.
     saved: u64,
-    /// The content of the object `newest`, and whether it is still to be put.
+    /// The content of the object `newest`.
     newest: Newest,
     is_newest_due: bool,
     is_newest_refused: bool,
-    news: Vec<Archived>,
+    reports: Vec<Archived>,
 }
 
 /// A full copy that was begun. Any thread can put it.
@@ -62,21 +62,21 @@ pub(super) struct FullCopy {
 }
 
 impl FullCopy {
-    /// The result is for [`ArchiveWriter::finish_copy`].
+    /// Uploads the copy. Pass the result to [`ArchiveWriter::finish_copy`].
     pub(super) fn put(mut self, store: &mut dyn ObjectStore) -> io::Result<u64> {
         let name = self.object.name();
         store.put(&name, &mut self.pieces).map_err(|problem| named(&name, &problem))
     }
 }
 
-/// How far an archive of one ensemble is.
+/// The writer's position in the archive of one ensemble.
 struct Progress {
     ensemble: u64,
-    /// What follows this entry is to be put there next.
+    /// The next upload continues after this index.
     reached: u64,
-    /// The leader's time of the newest state in it; 0 if that is of a time before the first change.
+    /// The leader time of the newest snapshot, in milliseconds since 1970; 0 if it precedes the first change.
     newest_snapshot: u64,
-    /// False until the full copy that these entries follow is there.
+    /// False until the full copy that precedes the uploaded entries is stored.
     is_restorable: bool,
 }
 
@@ -90,7 +90,7 @@ impl ArchiveWriter {
             waiting: Vec::new(),
             first: 0,
             waiting_bytes: 0,
-            left_out: false,
+            has_gap: false,
             expects_no_entries: false,
             has_other_keys: false,
             is_copying: false,
@@ -98,13 +98,13 @@ impl ArchiveWriter {
             newest: Newest::default(),
             is_newest_due: false,
             is_newest_refused: false,
-            news: Vec::new(),
+            reports: Vec::new(),
         }
     }
 
-    /// Whether no further entry can be put there before a full copy is begun, and none is under way.
-    pub(super) fn is_broken_off(&self) -> bool {
-        !self.is_copying && (self.left_out || self.progress.is_none())
+    /// Whether the archive can continue only with a full copy, and none is in progress.
+    pub(super) fn needs_copy_to_continue(&self) -> bool {
+        !self.is_copying && (self.has_gap || self.progress.is_none())
     }
 
     pub(super) fn is_copying(&self) -> bool {
@@ -116,7 +116,7 @@ impl ArchiveWriter {
         self.progress.as_ref().is_some_and(|progress| progress.is_restorable)
     }
 
-    /// Whether they depend on a full copy that is under way.
+    /// Whether the latest uploaded entries depend on a full copy that is in progress.
     pub(super) fn awaits_copy(&self) -> bool {
         self.is_copying && !self.is_restorable()
     }
@@ -126,12 +126,12 @@ impl ArchiveWriter {
         self.saved
     }
 
-    /// The member has applied entries that will not come here. A full copy takes their place.
+    /// Records that the member has applied entries that the writer will never receive. A full copy replaces them.
     pub(super) fn expect_no_entries(&mut self) {
         self.expects_no_entries = true;
     }
 
-    /// Entries up to this one are of no use any more.
+    /// The index up to which the writer needs no more entries.
     pub(super) fn taken(&self) -> u64 {
         self.taken
     }
@@ -141,26 +141,26 @@ impl ArchiveWriter {
         self.waiting_bytes >= OBJECT_BYTES
     }
 
-    /// What was put there since this was last asked.
-    pub(super) fn news(&mut self) -> Vec<Archived> {
-        std::mem::take(&mut self.news)
+    /// Takes the reports of the uploads since the last call.
+    pub(super) fn take_reports(&mut self) -> Vec<Archived> {
+        std::mem::take(&mut self.reports)
     }
 
-    /// Takes in the next entry, or leaves it out if entries are missing before it or too much waits.
+    /// Accepts the next entry. Drops it if it follows a gap, or if the pending bytes are at their limit.
     pub(super) fn take(&mut self, (index, entry): Applied) {
         if index <= self.taken {
             return;
         }
         let mut follows = self.taken == 0 || index == self.taken + 1;
         if let Some(progress) = self.progress.as_mut().filter(|_| self.waiting.is_empty() && index == self.saved + 1) {
-            // A full copy has the entries that did not come.
+            // A full copy covers the entries that never arrived.
             progress.reached = self.saved;
             follows = true;
         }
         self.taken = index;
         self.expects_no_entries = false;
-        if !follows || self.left_out || self.waiting_bytes >= WAITING_BYTES_MAX {
-            self.left_out = true;
+        if !follows || self.has_gap || self.waiting_bytes >= WAITING_BYTES_MAX {
+            self.has_gap = true;
             return;
         }
         if self.waiting.is_empty() {
@@ -170,18 +170,18 @@ impl ArchiveWriter {
         self.waiting.push(entry);
     }
 
-    /// Puts the entries there that wait. `view` is at least as new as every entry that was taken in.
+    /// Uploads the pending entries as one object. `view` must include every accepted entry.
     ///
     /// # Errors
-    /// The archive's own.
+    /// The store fails.
     pub(super) fn put_entries(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
         if !self.has_begun(view) {
             return Ok(());
         }
         let ensemble = view.members.ensemble_id;
         if self.progress.as_ref().is_none_or(|progress| progress.ensemble != ensemble) {
-            self.progress = self.found(store, ensemble)?;
-            self.compare(view);
+            self.progress = self.read_progress(store, ensemble)?;
+            self.reconcile_waiting(view);
         }
         if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
             let first = self.first;
@@ -191,12 +191,12 @@ impl ArchiveWriter {
             let bytes = put.map_err(|problem| named(&object.name(), &problem))?;
             progress.reached = last;
             if progress.newest_snapshot == 0 {
-                // The interval begins with the first change.
+                // The snapshot interval starts with the first change.
                 progress.newest_snapshot = view.state.time_milliseconds();
             }
             if progress.is_restorable {
                 self.saved = self.saved.max(last);
-                self.news.push(Archived::Entries { last, bytes });
+                self.reports.push(Archived::Entries { last, bytes });
             }
             self.forget_waiting();
             self.newest.add(object);
@@ -206,9 +206,10 @@ impl ArchiveWriter {
         Ok(())
     }
 
-    /// Asks for a full copy if the newest moment can no longer be restored, as after a lifecycle rule or an emptied bucket.
+    /// Asks for a full copy if the newest moment can no longer be restored, as after a lifecycle rule or an emptied
+    /// bucket.
     pub(super) fn verify(&mut self, store: &mut dyn ObjectStore) -> io::Result<()> {
-        let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.left_out) else {
+        let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.has_gap) else {
             return Ok(());
         };
         let objects = Outline::read(store)?.objects;
@@ -219,33 +220,36 @@ impl ArchiveWriter {
                 "objects of the backup were deleted, writing a full copy. Check the lifecycle rules, and who else writes there"
             );
             self.saved = reached;
-            self.left_out = true;
+            self.has_gap = true;
         }
         Ok(())
     }
 
-    /// The number of the ensemble comes with one of the first entries.
+    /// Whether there is data to back up. Object names need the ensemble's ID, which one of the first entries sets.
     fn has_begun(&self, view: &View) -> bool {
         view.members.ensemble_id != 0 && (self.taken != 0 || self.expects_no_entries)
     }
 
-    /// Its failure is none of the backup: some buckets refuse to overwrite an object.
+    /// Writes the object `newest`. A failure is only logged, because some buckets refuse to overwrite an object.
     fn put_newest(&mut self, store: &mut dyn ObjectStore, view: &View) {
         if !std::mem::take(&mut self.is_newest_due) {
             return;
         }
         self.newest.time_milliseconds = view.state.time_milliseconds();
         let refusal = store.put(NEWEST, &mut std::iter::once(self.newest.encode())).err();
-        if let Some(why) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
-            warn!("cannot write the object `{NEWEST}` of the backup: {why}. A restore may not notice deleted objects");
-            // Once more, also if no entry follows.
+        if let Some(error) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
+            warn!(
+                "cannot write the object `{NEWEST}` of the backup: {error}. A restore may not notice deleted objects"
+            );
+            // Retry once, even if no entry follows.
             self.is_newest_due = true;
         }
         self.is_newest_refused = refusal.is_some();
     }
 
-    /// How far the archive of this ensemble reaches already. Another member of the same name may have written it.
-    fn found(&mut self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
+    /// Lists the store to find where this ensemble's archive ends. An earlier member of the same name may have written
+    /// it.
+    fn read_progress(&mut self, store: &mut dyn ObjectStore, ensemble: u64) -> io::Result<Option<Progress>> {
         let Outline { mut objects, run_ends, keys, .. } = Outline::read(store)?;
         objects.retain(|object| object.ensemble() == ensemble);
         self.has_other_keys = has_other_keys(&keys, &self.options);
@@ -261,9 +265,10 @@ impl ArchiveWriter {
             Object::Entries { last, .. } => Some(last),
             Object::Snapshot { .. } => None,
         });
-        // The newest state may have been put there ahead of entries before it, and those may come again.
+        // The newest snapshot may be ahead of the uploaded entries. If the pending entries fill that gap, continue
+        // there.
         let follows = ends.max().filter(|&end| !self.waiting.is_empty() && self.first <= end + 1);
-        // Entries whose full copy never arrived lead nowhere.
+        // Entries cannot be restored if their full copy was never stored.
         let is_restorable = |&end: &u64| {
             let state =
                 objects.iter().rfind(|object| matches!(object, Object::Snapshot { index, .. } if *index <= end));
@@ -273,19 +278,19 @@ impl ArchiveWriter {
         Ok(Some(Progress { ensemble, reached, newest_snapshot, is_restorable: true }))
     }
 
-    /// Forgets what waits and is there already, or is of no use because something is missing before it.
-    fn compare(&mut self, view: &View) {
+    /// Drops the pending entries that the archive already has, or all of them if they follow a gap.
+    fn reconcile_waiting(&mut self, view: &View) {
         let Some(reached) = self.progress.as_ref().map(|progress| progress.reached) else { return };
-        let there = usize::try_from((reached + 1).saturating_sub(self.first)).unwrap_or(usize::MAX);
+        let stored = usize::try_from((reached + 1).saturating_sub(self.first)).unwrap_or(usize::MAX);
         let is_gap = !self.waiting.is_empty() && self.first > reached + 1;
-        if is_gap || there >= self.waiting.len() {
+        if is_gap || stored >= self.waiting.len() {
             self.forget_waiting();
         } else {
-            self.waiting_bytes -= self.waiting.drain(..there).map(|entry| entry.weight()).sum::<usize>();
-            self.first += there as u64;
+            self.waiting_bytes -= self.waiting.drain(..stored).map(|entry| entry.weight()).sum::<usize>();
+            self.first += stored as u64;
         }
-        // Whatever was left out is part of the view.
-        self.left_out = (self.left_out || is_gap) && view.index > reached;
+        // The view includes all dropped entries. If the archive reaches the view, there is no gap.
+        self.has_gap = (self.has_gap || is_gap) && view.index > reached;
         self.taken = self.taken.max(reached);
     }
 
@@ -294,33 +299,35 @@ impl ArchiveWriter {
         self.waiting_bytes = 0;
     }
 
-    /// Whether a whole state is to be put there: nothing can follow what is there, or it is time for one.
-    pub(super) fn lacks_state(&self, view: &View) -> bool {
+    /// Whether a full copy is due: the archive is empty or has a gap, the interval has passed, or the keys have
+    /// changed.
+    pub(super) fn is_copy_due(&self, view: &View) -> bool {
         if !self.has_begun(view) || self.is_copying {
             return false;
         }
-        let Some(progress) = self.progress.as_ref().filter(|_| !self.left_out) else { return true };
+        let Some(progress) = self.progress.as_ref().filter(|_| !self.has_gap) else { return true };
         let interval = u64::try_from(self.options.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
-        // Also backwards: after a copy by a clock that was ahead, no further one would be due until that time.
+        // The difference is absolute. Otherwise a copy with a time in the future would block all copies until that
+        // time.
         let passed = view.state.time_milliseconds().abs_diff(progress.newest_snapshot);
         let is_due = progress.newest_snapshot != 0 && passed >= interval;
         ((is_due || self.has_other_keys) && view.index >= self.saved)
             || (self.expects_no_entries && view.index > self.saved)
     }
 
-    /// Begins a full copy of the present state. To be called behind [`put_entries`](ArchiveWriter::put_entries).
+    /// Begins a full copy of `view`. Call it after [`put_entries`](ArchiveWriter::put_entries).
     pub(super) fn begin_copy(&mut self, view: &View) -> FullCopy {
         assert!(!self.is_copying, "one full copy is under way at a time");
         let ensemble = view.members.ensemble_id;
         let time_milliseconds = view.state.time_milliseconds();
-        // Otherwise it may be ahead of entries that are still to come. They are put there all the same: they are the way to
-        // every moment between.
-        if self.is_broken_off() {
+        // After a gap, the archive restarts at this copy. Without a gap, entries before the copy are still uploaded, so
+        // that every revision in between can be restored.
+        if self.needs_copy_to_continue() {
             let reached = view.index;
             let newest_snapshot = time_milliseconds;
             self.progress = Some(Progress { ensemble, reached, newest_snapshot, is_restorable: false });
             self.forget_waiting();
-            self.left_out = false;
+            self.has_gap = false;
             self.taken = self.taken.max(reached);
         }
         self.is_copying = true;
@@ -329,13 +336,13 @@ impl ArchiveWriter {
         FullCopy { object, time_milliseconds, pieces: Box::new(backup_pieces(view, self.own)) }
     }
 
-    /// The put of the full copy has ended.
+    /// Records the result of a full copy's upload.
     pub(super) fn finish_copy(&mut self, object: Object, result: &io::Result<u64>) {
         self.is_copying = false;
         let progress = self.progress.as_mut().expect("a full copy begins with a progress");
         let (Ok(bytes), Object::Snapshot { index, revision, time_milliseconds, .. }) = (result, object) else {
-            // Entries without a full copy before them only take room.
-            self.left_out |= !progress.is_restorable;
+            // Stop uploading entries that no full copy precedes, because they cannot be restored.
+            self.has_gap |= !progress.is_restorable;
             return;
         };
         progress.is_restorable = true;
@@ -347,6 +354,6 @@ impl ArchiveWriter {
         self.newest.add(object);
         self.is_newest_due = true;
         self.has_other_keys = false;
-        self.news.push(Archived::State { index, revision, reached, bytes: *bytes });
+        self.reports.push(Archived::State { index, revision, reached, bytes: *bytes });
     }
 }

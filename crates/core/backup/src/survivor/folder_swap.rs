@@ -1,7 +1,7 @@
-//! Crash-safe replacement of a member's folders by new ones. It may not know what they hold.
+//! Crash-safe replacement of the subfolders of a member's data folder.
 //!
-//! All of it happens within the data folder, for that may be the root of a file system, which has no other name. The old log
-//! is set aside first and the new one comes last: in between there is none, and nobody takes the half for a whole.
+//! The data folder itself may be a mount point, so it is never renamed. The old log moves aside first, and the new log
+//! arrives last. In between there is no log, so a member cannot start on a mix of old and new folders.
 
 use std::fs;
 use std::io;
@@ -14,9 +14,9 @@ use node::{
     unfinished_recovery as unfinished,
 };
 
-/// The folders that come before the new log.
+/// The subfolders that are replaced before the new log arrives.
 const OTHERS: [&str; 3] = [SNAPSHOT_FOLDER, PEERS_FOLDER, DIARY_FOLDER];
-/// A data folder keeps the data from before this many recoveries. Only a person can tell that they are not needed any more.
+/// The most recoveries whose old data a data folder keeps. Only an operator can decide to delete those data.
 const FORMER_FOLDERS_MAX: usize = 8;
 
 /// Whether a data folder may keep the data from before one more recovery.
@@ -35,14 +35,14 @@ pub fn check_former_folders(data: &Path) -> io::Result<()> {
     }
 }
 
-/// The options with which the new folders are made.
+/// Clears the staging folder for the new data, and returns options that point to it.
 pub(crate) fn prepare(options: &Options) -> io::Result<Options> {
     check_former_folders(&options.data)?;
     // A lost log must not look like one that was set aside.
     fs::create_dir_all(options.data.join(LOG_FOLDER))?;
     let data = unfinished(&options.data);
     if data.exists() {
-        // Of an attempt that was interrupted before anything was set aside.
+        // An earlier attempt was interrupted before it moved any folder.
         fs::remove_dir_all(&data)?;
     }
     Ok(Options { data, ..options.clone() })
@@ -53,10 +53,10 @@ fn is_half_done(data: &Path) -> bool {
     !data.join(LOG_FOLDER).exists() && unfinished(data).join(LOG_FOLDER).exists()
 }
 
-/// Puts the new folders in the place of the old ones, and gives the folder in which those lie now.
+/// Replaces the old subfolders with the staged ones. Returns the folder that now holds the old ones.
 pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     for folder in OTHERS {
-        // So that each of the old ones has a counterpart, by which it is known to be an old one.
+        // After a crash, a staged subfolder shows that its counterpart in the data folder is still the old one.
         fs::create_dir_all(unfinished(data).join(folder))?;
     }
     sync(&unfinished(data))?;
@@ -71,11 +71,11 @@ pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     sync(&aside)?;
     sync(data)?;
     crash_site("survivor.between-renames");
-    take_places(data, &aside)?;
+    install_staged(data, &aside)?;
     Ok(aside)
 }
 
-/// Goes on where an [`exchange`] was interrupted. False if none was.
+/// Completes an interrupted [`exchange`]. Returns false if there is none.
 pub(super) fn finish(data: &Path) -> io::Result<bool> {
     if !is_half_done(data) {
         return Ok(false);
@@ -83,11 +83,11 @@ pub(super) fn finish(data: &Path) -> io::Result<bool> {
     let newest = former_folders(data)?.pop().ok_or_else(|| {
         io::Error::other(format!("the old log was set aside in {}/{FORMER_FOLDER}…, and that is gone", data.display()))
     })?;
-    take_places(data, &newest)?;
+    install_staged(data, &newest)?;
     Ok(true)
 }
 
-fn take_places(data: &Path, aside: &Path) -> io::Result<()> {
+fn install_staged(data: &Path, aside: &Path) -> io::Result<()> {
     let new = unfinished(data);
     for folder in OTHERS.into_iter().filter(|folder| new.join(folder).exists()) {
         if data.join(folder).exists() {

@@ -1,8 +1,8 @@
-//! The longest history that several data folders hold together. It may not know what becomes of it.
+//! Combines the data folders of several members into the longest possible history, and computes its final state.
 //!
-//! It begins with the newest intact snapshot of any folder, and takes each later entry from any folder that has it. Among several
-//! logs it follows the one that an election would choose. So it has every committed entry up to the first that no folder holds,
-//! and also the newest entries, which may never have been committed. Memory holds one state and one read.
+//! The history starts at the newest intact snapshot of any folder, and takes each later entry from any folder that has
+//! it. Where logs diverge, it follows the one that would win an election. So it has every committed entry up to the
+//! first that no folder holds, and may end with uncommitted ones. One state and one batch of entries are in memory.
 
 use std::io;
 use std::sync::Arc;
@@ -22,17 +22,17 @@ use crate::{Beginning, REVISIONS_AHEAD};
 /// Bytes of entries that are read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// The state at the end of that history.
+/// The result of replaying the combined logs.
 pub struct History {
     /// The state.
     pub state: State,
     /// The term and the index of its last entry.
     pub last: (u64, u64),
-    /// Who belongs to the ensemble there.
+    /// The membership after the last entry.
     pub members: Members,
     /// Later entries that a member has acknowledged.
     pub lost: Option<LostEntries>,
-    /// The members that have committed other entries than these, each with the last of those.
+    /// The name and the commit index of each member whose committed entries differ from this history.
     pub conflicts: Vec<(String, u64)>,
     last_id: u64,
     term: Term,
@@ -41,16 +41,16 @@ pub struct History {
 /// Entries that a history lacks, because no folder holds the first of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LostEntries {
-    /// The first one.
+    /// The first lost index.
     pub first: u64,
-    /// The last one.
+    /// The last acknowledged index.
     pub last: u64,
-    /// The number of those that are intact. They depend on the lost ones, so they stay unused in their folders.
+    /// The number of intact entries after the gap. They depend on the missing ones, so they are not applied.
     pub intact: u64,
 }
 
 impl History {
-    /// Reads it. `options` are those of any member of the ensemble.
+    /// Combines and replays the survivors' logs. `options` may be those of any member of the ensemble.
     ///
     /// # Errors
     /// The folders are of different ensembles or of a newer version, or a storage fails.
@@ -89,7 +89,7 @@ impl History {
             taken.add(Span { last, ..span });
         }
         Roster::check(&membership, &Release::own(protocols, NEWEST_VERSION))
-            .map_err(|why| io::Error::other(format!("this version {why}. Start a newer version")))?;
+            .map_err(|reason| io::Error::other(format!("this version {reason}. Start a newer version")))?;
         let is_replaced = |committed: LogId| {
             let is_overwritten =
                 term_starts.iter().any(|first| first.term > committed.term && first.index <= committed.index);
@@ -102,7 +102,7 @@ impl History {
             state,
             last: (last.term.0, last.index.0),
             members: Members::of(&membership),
-            lost: lost_behind(last, survivors, &known),
+            lost: lost_after(last, survivors, &known),
             conflicts: conflicts.map(|other| (other.identity.name.clone(), other.mark.committed.index.0)).collect(),
             last_id: Roster::of(&membership).last_id,
             term: Term(survivors.iter().map(|survivor| survivor.term).max().unwrap_or(0)),
@@ -131,7 +131,7 @@ impl History {
     }
 }
 
-/// The ids of entries mean the same only within one ensemble. A folder without data adds nothing, so it needs no number.
+/// Checks that all folders with data belong to one ensemble, because terms and indexes are comparable only there.
 fn check_one_ensemble<S: Storage>(survivors: &[Survivor<S>]) -> io::Result<()> {
     let has_data = |survivor: &&Survivor<S>| survivor.snapshot.is_some() || survivor.entries.spans.last().is_some();
     let mut with_data = survivors.iter().filter(has_data);
@@ -151,7 +151,8 @@ fn check_one_ensemble<S: Storage>(survivors: &[Survivor<S>]) -> io::Result<()> {
     }))
 }
 
-/// The first entries of a span. All folders that give them must agree: an old copy of a folder may have let one term be used twice.
+/// Reads the first entries of a span from all folders that hold them, and fails if they differ. A member that started
+/// from an old copy of its folder can cause two leaders in one term.
 fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Entries<Batch>> {
     let first = span.first();
     let mut problem = String::new();
@@ -159,7 +160,7 @@ fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Ent
     for Survivor { identity, entries, log, .. } in survivors {
         let Some(held) = entries.spans.holding(first) else { continue };
         let fetch = Fetch { reader: Reader::Driver, first, last: span.last.min(held.last).index, weight: READ_BYTES };
-        let Ok(read) = entries.read(log, &fetch).inspect_err(|why| problem.clone_from(why)) else { continue };
+        let Ok(read) = entries.read(log, &fetch).inspect_err(|reason| problem.clone_from(reason)) else { continue };
         let (name, known) = agreed.get_or_insert_with(|| (&identity.name, read.clone()));
         if let Some(position) = known.iter().zip(read.iter()).position(|(one, other)| one != other) {
             return Err(io::Error::other(format!(
@@ -175,7 +176,7 @@ fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Ent
     agreed.map(|(_, entries)| entries).ok_or_else(unread)
 }
 
-fn lost_behind<S: Storage>(end: LogId, survivors: &[Survivor<S>], known: &Spans) -> Option<LostEntries> {
+fn lost_after<S: Storage>(end: LogId, survivors: &[Survivor<S>], known: &Spans) -> Option<LostEntries> {
     let (term, last) = survivors.iter().map(|survivor| survivor.last).max()?;
     let behind = known.as_slice().iter().filter(|span| span.last > end);
     let intact = behind.map(|span| span.last.index.ahead_of(span.previous.index.max(end.index))).sum();

@@ -1,5 +1,5 @@
-//! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup, a snapshot
-//! transfer over a connection that breaks, and recovery from a survivor.
+//! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup,
+//! a snapshot transfer over a connection that breaks, and recovery from a survivor.
 
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -24,7 +24,7 @@ fn options(data: &Path, members: &[MemberAddress]) -> Options {
     Options { limits, ..member_options(members.last().unwrap().id.0, data, members) }
 }
 
-/// A value that no checksum takes for another.
+/// A value of `length` bytes whose content depends on `number`.
 fn value(number: u32, length: usize) -> Vec<u8> {
     (0_u32..)
         .zip(0..length)
@@ -42,11 +42,11 @@ async fn diary(handle: &Handle) -> String {
     entries.iter().map(|entry| format!("{}\n", entry.text)).collect()
 }
 
-/// The diary is written beside everything else: what was done may stand in it a little later.
-async fn wait_for_word(handle: &Handle, word: &str) {
-    eventually(word, async || {
+/// Waits until the diary contains the text. The diary is written asynchronously.
+async fn wait_for_diary(handle: &Handle, text: &str) {
+    eventually(text, async || {
         let diary = diary(handle).await;
-        if diary.contains(word) { Ok(()) } else { Err(diary) }
+        if diary.contains(text) { Ok(()) } else { Err(diary) }
     })
     .await;
 }
@@ -95,16 +95,16 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     flip(&segment, 500_000);
     let status = wait_for_status(&handle, "the damage that is gone", |status| status.scrub.healed == 1).await;
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 0));
-    assert!(!segment.exists(), "the segment was given back");
+    assert!(!segment.exists(), "the segment was purged");
     let snapshot = files(&data.join("snapshots"), "snapshot-").pop().unwrap();
     flip(&snapshot, std::fs::metadata(&snapshot).unwrap().len() / 2);
     wait_for_status(&handle, "the damaged snapshot", |status| status.scrub.found == 2).await;
     put(&handle, 80, 10).await;
     for file in [&segment, &snapshot] {
         let name = file.file_name().unwrap().to_str().unwrap();
-        wait_for_word(&handle, &format!("damaged file: {name}")).await;
+        wait_for_diary(&handle, &format!("damaged file: {name}")).await;
     }
-    // The second one takes the place of the damaged one: only then is the disk whole again.
+    // The repair is complete only when a second snapshot replaces the damaged one.
     wait_for_snapshots(&handle, 2).await;
     let hash = handle.view().state.hash();
     let revision = handle.view().state.revision();
@@ -128,7 +128,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     let view = running.handle().view();
     assert!(view.state.revision() > revision && view.state.get(TABLE, &80_u32.to_be_bytes()).is_some());
     assert_ne!(view.members.ensemble_id, number, "it is another ensemble");
-    wait_for_word(&running.handle(), "was made an ensemble of its own").await;
+    wait_for_diary(&running.handle(), "was made an ensemble of its own").await;
     running.stop().await;
 }
 
@@ -140,11 +140,11 @@ async fn the_continuous_backup_gives_every_revision_back() {
     let flush_interval = Duration::from_millis(20);
     let backup = BackupOptions { place: Place::folder(&archive), flush_interval, ..BackupOptions::default() };
     let mut hashes = Vec::new();
-    for life in 0..2 {
+    for run in 0..2 {
         let running = alone(&options, Some(backup.clone())).await;
         let handle = running.handle();
         for number in 0..10 {
-            put(&handle, number, 100 + life).await;
+            put(&handle, number, 100 + run).await;
             hashes.push((handle.view().state.revision(), handle.view().state.hash()));
         }
         let goal = handle.status().applied;
@@ -153,7 +153,7 @@ async fn the_continuous_backup_gives_every_revision_back() {
         running.stop().await;
     }
     let mut store = FolderStore::look(&archive).unwrap();
-    assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the second life goes on where the first ended");
+    assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the restarted member continues its archive");
     let begins = archive_states(&mut store).unwrap()[0].revision;
     for (revision, hash) in hashes.into_iter().filter(|(revision, _)| *revision >= begins) {
         let restored = restore_archive(&backup.place, &protocols(), None, Until::Revision(revision)).unwrap();
@@ -184,7 +184,7 @@ async fn a_restore_frees_the_history_that_the_member_has_compacted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is_opened_when_it_can_be() {
+async fn a_member_starts_without_its_backup_folder_and_opens_it_later() {
     let folder = tempfile::tempdir().unwrap();
     let options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     let archive = folder.path().join("archive");
@@ -195,8 +195,8 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     let handle = running.handle();
     put(&handle, 1, 100).await;
     let failing = |status: &Status| status.backup.as_ref().is_some_and(|backup| backup.failing.is_some());
-    wait_for_status(&handle, "word of the backup", failing).await;
-    wait_for_word(&handle, "backup failed").await;
+    wait_for_status(&handle, "the backup failure", failing).await;
+    wait_for_diary(&handle, "backup failed").await;
     std::fs::remove_file(&archive).unwrap();
     let goal = handle.status().applied;
     wait_for_status(&handle, "the backup", |status| status.backup.as_ref().is_some_and(|one| one.reached >= goal))
@@ -206,7 +206,7 @@ async fn a_backup_folder_that_cannot_be_opened_keeps_nobody_from_starting_and_is
     assert_eq!(restored.state.hash(), handle.view().state.hash());
 }
 
-/// Passes bytes on; the first connection over which so many came is cut.
+/// A TCP proxy that closes the first connection to pass `after` bytes.
 async fn cut_once(listener: TcpListener, target: String, after: usize, cut: Arc<AtomicBool>) {
     loop {
         let (mut dialler, _) = listener.accept().await.unwrap();
@@ -237,11 +237,11 @@ async fn cut_once(listener: TcpListener, target: String, after: usize, cut: Arc<
     }
 }
 
-/// After how many bytes of log a member writes a snapshot that is to be sent.
+/// The bytes of log between two snapshots.
 const SNAPSHOT_EVERY: u64 = 5 << 19;
 
-/// Puts 100 values of 60,000 bytes, and has two snapshots written on the way: then whoever joins needs the newer one, for the log
-/// reaches back to the older one only. No third one is written: too little was logged since.
+/// Puts 100 values of 60,000 bytes, which causes exactly two snapshots. The log then starts at the older snapshot, so a
+/// new member needs a snapshot transfer.
 async fn put_until_a_snapshot_is_needed(handle: &Handle) {
     for snapshots in 1..=2_u32 {
         for number in 50 * (snapshots - 1)..50 * snapshots {
@@ -257,7 +257,7 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
     let folder = tempfile::tempdir().unwrap();
     let mut first = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
-    // Slow enough that most of what came before the break was read, and is not lost in a socket.
+    // At this rate, the receiver has read most of the sent bytes when the connection breaks.
     first.limits.transfer_bytes_per_second = 2 << 20;
     let running = alone(&first, None).await;
     let source = running.handle();
@@ -282,8 +282,8 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
         let row = view.state.get(TABLE, &number.to_be_bytes()).unwrap();
         assert!(row.value() == value(number, 60_000), "{number}");
     }
-    wait_for_word(&source, "snapshot to m2 interrupted at byte").await;
-    wait_for_word(&target, "resumed at byte").await;
+    wait_for_diary(&source, "snapshot to m2 interrupted at byte").await;
+    wait_for_diary(&target, "resumed at byte").await;
     joining.stop().await;
     running.stop().await;
     proxying.abort();
@@ -315,8 +315,8 @@ async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
     wait_for_status(&target, "the state", |status| status.applied >= goal).await;
     assert_eq!(target.view().state.get(TABLE, &99_u32.to_be_bytes()).unwrap().value(), value(99, 60_000));
     let name = rotten.file_name().unwrap().to_str().unwrap();
-    wait_for_word(&source, &format!("damaged file: {name}: ")).await;
-    wait_for_word(&source, "a fresh snapshot replaces it").await;
+    wait_for_diary(&source, &format!("damaged file: {name}: ")).await;
+    wait_for_diary(&source, "a fresh snapshot replaces it").await;
     joining.stop().await;
     running.stop().await;
 }
@@ -331,7 +331,7 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     put_until_a_snapshot_is_needed(&handle).await;
     let damaged_at = handle.view().index;
     handle.corrupt_silently();
-    // The next snapshot is due soon, and shows it. From then on the member refuses what comes, until it has a state again.
+    // The next snapshot detects the corruption. The member then refuses requests until its state is repaired.
     for number in 100..150 {
         let request = [&u32::to_be_bytes(number)[..], &value(number, 60_000)].concat();
         let put = within(handle.submit(NOTES, handle.stream(), request.into())).await;
@@ -344,12 +344,12 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     let hash = handle.view().state.hash();
     let anew = handle.view().state.recompute_hash();
     assert_eq!(hash, anew, "every row is what was once put");
-    wait_for_word(&handle, "memory error: data changed in RAM").await;
-    wait_for_word(&handle, "serving again").await;
-    let told = diary(&handle).await;
-    let (_, repaired) = told.split_once("from a snapshot of entry ").unwrap();
+    wait_for_diary(&handle, "memory error: data changed in RAM").await;
+    wait_for_diary(&handle, "serving again").await;
+    let diary_text = diary(&handle).await;
+    let (_, repaired) = diary_text.split_once("from a snapshot of entry ").unwrap();
     let read_to: u64 = repaired.split(',').next().unwrap().parse().unwrap();
-    assert!(read_to <= damaged_at, "it goes on from the last good snapshot: {told}");
+    assert!(read_to <= damaged_at, "it goes on from the last good snapshot: {diary_text}");
     let is_there = |number: u32| handle.view().state.get(TABLE, &number.to_be_bytes()).is_some();
     assert!((0..=100).all(is_there), "the log behind that snapshot is read from the disk");
     running.stop().await;

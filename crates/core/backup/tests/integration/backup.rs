@@ -1,5 +1,5 @@
-//! A backup becomes the beginning of a new ensemble: every member begins with the same rows, far ahead of the old history
-//! and with nothing of it readable, and a damaged file or an occupied folder is refused.
+//! Tests of restoring a backup file. Every member starts with the same rows, a far higher revision and no old history.
+//! A damaged file or an occupied folder is refused.
 
 use std::fs;
 use std::path::Path;
@@ -44,9 +44,9 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
     let mut hashes = Vec::new();
     for id in 1..=3 {
         let founder = options(id, &folder.path().join(format!("m{id}")));
-        // Whoever joined the old ensemble is a founder of the new one all the same.
+        // A member that joined the old ensemble is still a founder of the new one.
         let options = Options { join: id > 1, ..founder.clone() };
-        // As the root of a new file system has one.
+        // The data folder may be the root of a new file system.
         fs::create_dir_all(options.data.join("lost+found")).unwrap();
         let state = read_backup(&file, &protocols()).unwrap().state;
         bootstrap_from(&options, &protocols(), state, REVISIONS_AHEAD).unwrap();

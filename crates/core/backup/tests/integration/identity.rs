@@ -1,5 +1,5 @@
-//! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an ensemble begins at
-//! the revision that its founders choose.
+//! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an
+//! ensemble begins at the revision that its founders choose.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ async fn end_of(running: &mut Running) -> Fatal {
     within(running.failed()).await
 }
 
-/// The number under which a member with this id votes and is connected, once there is one.
+/// Waits until the member with this ID is a connected voter, and returns its Raft node ID.
 async fn voter(handle: &Handle, id: u64) -> NodeId {
     let is_there = |status: &Status| {
         let found = status.members.iter().find(|member| id_of(member.id) == id);
@@ -42,12 +42,12 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     let handle = first.handle();
     assert_eq!(voter(&handle, 2).await, NodeId(2));
     assert_eq!(voter(&handle, 3).await, NodeId(3));
-    // It has something to remember: a folder in which nothing was written could become the new member's.
+    // Make sure that the member has written to its log. An unused folder could be renumbered for the new member.
     third.handle().barrier().await.unwrap();
     third.stop().await;
     handle.change_members(MembershipChange::Remove { id: NodeId(3) }).await.unwrap().unwrap();
 
-    // The new machine is there before it is added: it waits, though the others know its id as that of a removed member.
+    // The new member starts before it is added. It waits, although its peers know its ID as removed.
     let fresh = Options { data: folder.path().join("fresh"), ..all[2].clone() };
     let mut waiting = run(&fresh).await;
     let added =
@@ -61,7 +61,7 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     assert_eq!(voter(&handle, 3).await, number);
     third.stop().await;
 
-    // The old folder has what the removed member promised, and its address.
+    // The removed member starts again with its old folder and address.
     let mut old = run(&all[2]).await;
     assert!(matches!(end_of(&mut old).await, Fatal::Removed(_)));
     old.stop().await;
@@ -74,7 +74,8 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     }
 }
 
-/// A survivor is such a founder from its start until its first entry. Here the founder stays one, because its peer never runs.
+/// After a recovery, a survivor is a founder until its first entry. This founder stays one, because its peer never
+/// runs.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_stops_no_member_of_a_running_ensemble() {
     let folder = tempfile::tempdir().unwrap();
@@ -112,7 +113,7 @@ async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_fo
         std::fs::rename(&log, unfinished.join("log")).unwrap();
         begin_at(REVISION, founder, &protocols()).unwrap();
         assert!(log.exists());
-        // Later values mean nothing.
+        // Once the log exists, another revision has no effect.
         begin_at(2 * REVISION, founder, &protocols()).unwrap();
         running.push(run(founder).await);
     }

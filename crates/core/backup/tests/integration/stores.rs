@@ -104,7 +104,7 @@ async fn leading(options: &Options, backup: BackupOptions) -> Running {
     running
 }
 
-/// Returns the revision and the hash after it.
+/// Puts a row, and returns the resulting revision and hash.
 async fn put(handle: &Handle, number: u32) -> (u64, u128) {
     handle.submit(NOTES, handle.stream(), [number.to_be_bytes(); 2].concat().into()).await.unwrap();
     (handle.view().state.revision(), handle.view().state.hash())
@@ -145,7 +145,7 @@ async fn entries_pass_a_full_copy_that_hangs_and_a_store_that_hangs_delays_no_cl
     put(&handle, 3).await;
     eventually("a put that hangs", async || store.lock().hanging > 0 && lags()).await;
     put(&handle, 4).await;
-    // The runtime of this test would wait for ever for a worker that waits for the store.
+    // This call would hang if the worker waited for the store.
     running.stop().await;
 }
 

@@ -1,29 +1,28 @@
-//! Simulated disk corruption: bit rot, lost and misdirected writes, unreadable sectors. It keeps account of every byte that is not
-//! what was written, so that nobody need ask the code under test what is damaged.
+//! Simulated disk corruption: bit rot, lost and misdirected writes, and unreadable sectors. Every corrupted byte is
+//! tracked, so a test knows the damage independently of the code under test.
 //!
-//! All of it is done to what is durable. What a process sees is its system's cache, which knows nothing of that until it
-//! is dropped or the power fails.
+//! Corruption changes only the durable content. Reads see it after the page cache is dropped or the power fails.
 
 use std::ops::Range;
 
 use super::{Change, Disk, Inode, MemoryStorage, Rng, SECTOR};
 
-/// What becomes of one of the next writes, at the sync that acknowledges it.
+/// A fault that loses or misdirects an upcoming write, although its sync succeeds.
 #[derive(Clone, Debug)]
 pub struct MisdirectedWrite {
-    /// Only in files whose names end so.
+    /// The fault applies only to files with this name suffix.
     pub suffix: &'static str,
-    /// Only a write that begins here or behind.
+    /// The fault applies only to writes at or after this byte offset.
     pub from: u64,
-    /// Where it lands instead: a file and an offset. Nowhere if `None`, or if there is no such file by then.
+    /// The file and offset that get the bytes instead. The write is lost if this is `None` or the file does not exist.
     pub lands: Option<(String, u64)>,
-    /// It shows only once more of the same file has become durable: until then nothing could tell that it ever was.
+    /// Delays the fault until a later write to the same file is durable. Before that, no reader could detect the loss.
     pub late: bool,
-    /// Which sectors of which write.
+    /// Selects the write and its affected sectors.
     pub seed: u64,
 }
 
-/// A write that went astray, before that shows.
+/// A misdirected write that has not taken effect yet.
 #[derive(Clone, Debug)]
 pub(super) struct DelayedWrite {
     name: String,
@@ -35,33 +34,33 @@ pub(super) struct DelayedWrite {
 }
 
 impl MemoryStorage {
-    /// Bits of a byte change at rest. False if there is no such byte.
+    /// Flips the bits of `mask` in a durable byte. Returns false if the byte does not exist.
     pub fn rot(&self, name: &str, offset: u64, mask: u8) -> bool {
         let mut disk = self.locked();
         let Some(inode) = disk.named(name) else { return false };
         let Ok(at) = usize::try_from(offset) else { return false };
         let Some(byte) = inode.durable.get(at).copied() else { return false };
-        inode.spoil(at, byte ^ mask);
+        inode.corrupt(at, byte ^ mask);
         true
     }
 
-    /// One of the next writes goes astray.
-    pub fn misdirect_next(&self, stray: MisdirectedWrite) {
-        self.locked().stray = Some(stray);
+    /// Injects the fault into an upcoming write.
+    pub fn misdirect_next(&self, misdirection: MisdirectedWrite) {
+        self.locked().misdirection = Some(misdirection);
     }
 
-    /// Nothing goes astray any more. What has shown stays.
+    /// Cancels pending misdirected writes. Existing damage stays.
     pub fn misdirect_nothing(&self) {
         let mut disk = self.locked();
-        disk.stray = None;
+        disk.misdirection = None;
         disk.late = None;
     }
 
-    /// Whether something is to go astray, or has and does not show yet.
+    /// Whether a misdirected write has yet to take effect.
     #[must_use]
     pub fn has_misdirected_write(&self) -> bool {
         let disk = self.locked();
-        disk.stray.is_some() || disk.late.is_some()
+        disk.misdirection.is_some() || disk.late.is_some()
     }
 
     /// These bytes cannot be read, until they are written over.
@@ -71,27 +70,27 @@ impl MemoryStorage {
         }
     }
 
-    /// Everything can be read again: as it was, or as zeros.
+    /// Makes all bad sectors readable again, with their old content or as zeros.
     pub fn make_readable(&self, as_zeros: bool) {
         for inode in self.locked().inodes.values_mut() {
             let Some(range) = inode.unreadable.take().filter(|_| as_zeros) else { continue };
             for at in range.start..range.end.min(inode.durable.len()) {
-                inode.spoil(at, 0);
+                inode.corrupt(at, 0);
             }
         }
     }
 
-    /// The files that cannot be read as a whole.
+    /// The files that have a bad sector.
     #[must_use]
     pub fn unreadable(&self) -> Vec<String> {
         self.files(|inode| inode.unreadable.is_some())
     }
 
-    /// The files that durably hold bytes which are not what was written. Of a file that was a spare meanwhile only what was
-    /// written since counts: nobody ever reads the rest, and so nobody finds it.
+    /// The files with corrupted durable bytes. In a recycled file, only bytes written since the recycling count,
+    /// because no reader checks the rest.
     #[must_use]
     pub fn corrupted_files(&self) -> Vec<String> {
-        self.files(|inode| inode.wrong.range(..inode.meant).next().is_some())
+        self.files(|inode| inode.corrupted.range(..inode.used_end).next().is_some())
     }
 
     fn files(&self, wanted: impl Fn(&Inode) -> bool) -> Vec<String> {
@@ -106,110 +105,111 @@ impl Disk {
         self.inodes.get_mut(self.names.get(name)?)
     }
 
-    /// What was changed in a file becomes durable, but for what goes astray.
+    /// Makes the unsynced changes of a file durable, except for a misdirected write.
     pub(super) fn write_back(&mut self, inode: u64) {
         let Some(file) = self.inodes.get_mut(&inode) else { return };
         let changes = std::mem::take(&mut file.unsynced);
         let name = self.names.iter().find(|(_, named)| **named == inode).map(|(name, _)| name.clone());
-        let strayed = name.and_then(|name| self.choose_stray(inode, &name, &changes));
+        let chosen = name.and_then(|name| self.choose_misdirected(inode, &name, &changes));
         let Some(file) = self.inodes.get_mut(&inode) else { return };
         for change in &changes {
             change.apply_durably(file);
         }
-        if changes.iter().any(|change| change.meaning().is_some())
+        if changes.iter().any(|change| change.payload().is_some())
             && let Some(late) = self.late.take_if(|late| late.inode == inode)
         {
-            self.show(late, &changes);
+            self.apply_misdirection(late, &changes);
         }
-        match strayed {
+        match chosen {
             Some((late, true)) => self.late = Some(late),
-            Some((late, false)) => self.show(late, &[]),
+            Some((late, false)) => self.apply_misdirection(late, &[]),
             None => {}
         }
     }
 
-    /// Whether the write that is to go astray is among these, and what becomes of it: the second value says if late.
-    fn choose_stray(&mut self, inode: u64, name: &str, changes: &[Change]) -> Option<(DelayedWrite, bool)> {
-        let wanted = self.stray.as_ref().filter(|stray| name.ends_with(stray.suffix))?;
+    /// Picks the write to misdirect, if one of `changes` matches. The flag says whether the fault is delayed.
+    fn choose_misdirected(&mut self, inode: u64, name: &str, changes: &[Change]) -> Option<(DelayedWrite, bool)> {
+        let wanted = self.misdirection.as_ref().filter(|misdirection| name.ends_with(misdirection.suffix))?;
         let from = usize::try_from(wanted.from).ok()?;
-        let meant: Vec<(usize, &[u8])> =
-            changes.iter().filter_map(Change::meaning).filter(|(offset, _)| *offset >= from).collect();
-        if meant.is_empty() {
+        let writes: Vec<(usize, &[u8])> =
+            changes.iter().filter_map(Change::payload).filter(|(offset, _)| *offset >= from).collect();
+        if writes.is_empty() {
             return None;
         }
-        let stray = self.stray.take()?;
-        let mut chance = Rng::new(stray.seed);
-        let (offset, bytes) = meant[chance.below(meant.len())];
+        let misdirection = self.misdirection.take()?;
+        let mut rng = Rng::new(misdirection.seed);
+        let (offset, bytes) = writes[rng.below(writes.len())];
         // A run of sectors: often all of the write, else any part of it.
         let sectors = bytes.len().div_ceil(SECTOR);
-        let (first, count) = if chance.percent(50) {
+        let (first, count) = if rng.percent(50) {
             (0, sectors)
         } else {
-            let first = chance.below(sectors);
-            (first, 1 + chance.below(sectors - first))
+            let first = rng.below(sectors);
+            (first, 1 + rng.below(sectors - first))
         };
         let begin = first * SECTOR;
         let end = bytes.len().min((first + count) * SECTOR);
         let durable = &self.inodes.get(&inode)?.durable;
         let old = (offset + begin..offset + end).map(|at| durable.get(at).copied().unwrap_or(0)).collect();
         let new = bytes[begin..end].to_vec();
-        let late = DelayedWrite { name: name.to_owned(), inode, offset: offset + begin, old, new, lands: stray.lands };
-        Some((late, stray.late))
+        let late =
+            DelayedWrite { name: name.to_owned(), inode, offset: offset + begin, old, new, lands: misdirection.lands };
+        Some((late, misdirection.late))
     }
 
-    /// What went astray shows, but where it was written over since.
-    fn show(&mut self, late: DelayedWrite, since: &[Change]) {
+    /// Applies the damage of a misdirected write, except to bytes that the changes in `since` have overwritten.
+    fn apply_misdirection(&mut self, late: DelayedWrite, since: &[Change]) {
         let written = |at: usize| {
             since.iter().any(|change| match change {
                 Change::Write { offset, bytes } => (*offset..*offset + bytes.len()).contains(&at),
                 Change::Length(_) => false,
             })
         };
-        // A file that is something else by now holds nothing of what it held.
+        // The file was renamed or removed meanwhile, so its old content no longer matters.
         if self.names.get(&late.name) != Some(&late.inode) {
             return;
         }
         if let Some(file) = self.inodes.get_mut(&late.inode) {
             for (at, old) in (late.offset..).zip(late.old).filter(|(at, _)| !written(*at)) {
-                file.spoil(at, old);
+                file.corrupt(at, old);
             }
         }
         let Some((name, offset)) = late.lands else { return };
         let (Some(file), Ok(offset)) = (self.named(&name), usize::try_from(offset)) else { return };
         for (at, byte) in (offset..file.durable.len()).zip(late.new) {
-            file.spoil(at, byte);
+            file.corrupt(at, byte);
         }
     }
 }
 
 impl Change {
-    /// Where it writes what, without the sectors at its end that are only zeros; nothing if all are.
-    fn meaning(&self) -> Option<(usize, &[u8])> {
+    /// The offset and the bytes of a write, without trailing sectors of zeros. `None` if it writes no other bytes.
+    fn payload(&self) -> Option<(usize, &[u8])> {
         let Change::Write { offset, bytes } = self else { return None };
         let end = used_length(bytes)?.next_multiple_of(SECTOR).min(bytes.len());
         Some((*offset, &bytes[..end]))
     }
 }
 
-/// Where the zeros begin at the end of these bytes; nothing if there is nothing else.
+/// The length without trailing zeros. `None` if all bytes are zero.
 pub(super) fn used_length(bytes: &[u8]) -> Option<usize> {
     Some(crate::zeros::used(bytes)).filter(|&used| used > 0)
 }
 
 impl Inode {
-    /// What the file holds is of no use to anybody any more.
+    /// Forgets the file's corruption, because its content is now stale.
     pub(super) fn mark_unused(&mut self) {
-        self.wrong.clear();
-        self.meant = 0;
+        self.corrupted.clear();
+        self.used_end = 0;
     }
 
-    /// A durable byte is another one than was written.
-    fn spoil(&mut self, at: usize, byte: u8) {
+    /// Corrupts a durable byte, and remembers its correct value.
+    fn corrupt(&mut self, at: usize, byte: u8) {
         let Some(held) = self.durable.get_mut(at) else { return };
-        let right = *self.wrong.entry(at).or_insert(*held);
+        let right = *self.corrupted.entry(at).or_insert(*held);
         *held = byte;
         if right == byte {
-            self.wrong.remove(&at);
+            self.corrupted.remove(&at);
         }
     }
 }
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misdirected_write_is_missing_where_it_should_be_and_stands_where_it_should_not() {
+    fn a_misdirected_write_corrupts_both_files() {
         let mut folder = folder();
         let lands = Some(("b".to_owned(), 512));
         folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 100, lands, late: false, seed: 2 });
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_file_that_was_a_spare_only_what_was_written_since_can_be_wrong() {
+    fn stale_bytes_of_a_recycled_file_do_not_count_as_corrupt() {
         let mut folder = folder();
         let spare = "00000000000000000001.spare";
         let segment = "00000000000000000002.segment";

@@ -1,5 +1,5 @@
-//! Crash tests: every acknowledged record survives, in order, and no other, at any crash point and with any part of the unsynced
-//! writes.
+//! Crash tests: every acknowledged record survives, in order, and no other, at any crash point and with any part of the
+//! unsynced writes.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use proptest::prelude::*;
 enum Step {
     /// Append a batch of records of these lengths.
     Append(Vec<usize>),
-    /// Purge this percentage of what was acknowledged.
+    /// Purge this percentage of the acknowledged records.
     Purge(u64),
-    /// The process dies; the system lives.
+    /// The process dies, and the page cache survives.
     Kill,
     /// The power fails.
     Crash(u64),
-    /// Whatever comes next dies after so many operations on the storage. Then the power fails, or the process is
-    /// started again on what the system's cache holds and the power fails later.
+    /// The process dies in the next step, after `operations` storage operations. With `power`, the power fails at once.
+    /// Otherwise the process restarts first, and the power fails afterwards.
     Interrupt { operations: u64, crash: u64, power: bool },
 }
 
@@ -34,7 +34,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the log must hold, as far as anybody was told.
+/// A log, with a model of the records that it must hold.
 struct Oracle {
     storage: MemoryStorage,
     log: Option<Log<MemoryStorage>>,
@@ -73,7 +73,7 @@ impl Oracle {
         }
     }
 
-    /// No two bodies are equal, as far as their length allows: a record that comes back shows.
+    /// A body that is unique if its length allows, so that a reappearing record is detected.
     fn body(&mut self, length: usize) -> Vec<u8> {
         self.bodies_made += 1;
         self.bodies_made.to_le_bytes().into_iter().cycle().take(length).collect()
@@ -142,7 +142,7 @@ impl Oracle {
         for (sequence, body) in found.range(..=newest) {
             assert_eq!(self.known.get(sequence), Some(body), "record {sequence} was never written");
         }
-        // Behind what was acknowledged there may be a prefix of the batch that failed, nothing else.
+        // Only a prefix of the failed batch may follow the acknowledged records.
         let more: Vec<(Sequence, Vec<u8>)> = found.into_iter().filter(|(sequence, _)| *sequence > newest).collect();
         assert!(more.len() <= self.in_doubt.len());
         assert!(more.iter().map(|(_, body)| body).eq(&self.in_doubt[..more.len()]));
@@ -195,7 +195,7 @@ proptest! {
     }
 }
 
-/// Each operation on the storage of a roll and of a purge is the last one once, and each time many disks come of it.
+/// Crashes after each storage operation of a roll and of a purge, with many seeds for the surviving writes.
 #[test]
 fn every_step_of_a_roll_and_of_a_purge_may_be_the_last() {
     for operations in 0..16 {
@@ -210,8 +210,8 @@ fn every_step_of_a_roll_and_of_a_purge_may_be_the_last() {
     }
 }
 
-/// The log acknowledged X. Then the power failed while A and B were being written, and A was torn. The next life
-/// writes A again, byte for byte: B, though intact on the disk behind it, must not come back.
+/// The log acknowledges X. The power fails while A and B are written, and A is torn. After the restart, the same A is
+/// appended again. B was intact on the disk, but must not reappear.
 #[test]
 fn a_record_that_was_cut_does_not_come_back_behind_its_predecessor_written_anew() {
     let storage = MemoryStorage::new();

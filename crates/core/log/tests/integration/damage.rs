@@ -1,5 +1,5 @@
-//! Every byte of a small log changed, every file cut at every place, every file lost: the right records or a refusal
-//! that says where; never a panic, never a log that is silently shorter than what was acknowledged.
+//! Corruption tests: change every byte, truncate at every offset, and delete every file of a small log. Opening must
+//! return the right records or name the damage. It must never panic or silently drop acknowledged records.
 
 use conclave_log::inspect::{EndKind, Finding, inspect};
 use conclave_log::memory::MemoryStorage;
@@ -67,10 +67,10 @@ fn extents(storage: &MemoryStorage) -> Vec<Extent> {
 /// Opens a damaged log; a refusal must leave the folder as it is, and the inspector must come to the same verdict.
 fn check(damaged: &MemoryStorage) -> Result<Vec<Record>, OpenError> {
     let before: Vec<_> = damaged.names().into_iter().map(|name| damaged.content(&name)).collect();
-    let told = inspect(&mut damaged.kill(), |_| {}).unwrap().refusal.map(|refusal| refusal.to_string());
+    let inspected = inspect(&mut damaged.kill(), |_| {}).unwrap().refusal.map(|refusal| refusal.to_string());
     let result = open(damaged);
     let refusal = result.as_ref().err().map(ToString::to_string);
-    assert_eq!(told, refusal, "the inspector and the log disagree");
+    assert_eq!(inspected, refusal, "the inspector and the log disagree");
     if refusal.is_some() {
         let after: Vec<_> = damaged.names().into_iter().map(|name| damaged.content(&name)).collect();
         assert!(before == after, "a refused folder was changed");
@@ -85,26 +85,26 @@ fn every_changed_byte_is_harmless_or_found() {
     let mut refusals = 0;
     for file in segments(&storage) {
         let length = storage.content(&file).unwrap().len();
-        for place in 0..length {
+        for byte_offset in 0..length {
             let damaged = storage.fork();
-            damaged.edit(&file, |bytes| bytes[place] ^= 1 << (place % 8));
-            let hit = extents.iter().find(|e| e.file == file && (e.begin..e.end).contains(&place));
+            damaged.edit(&file, |bytes| bytes[byte_offset] ^= 1 << (byte_offset % 8));
+            let hit = extents.iter().find(|e| e.file == file && (e.begin..e.end).contains(&byte_offset));
             match (check(&damaged), hit) {
-                (Ok(found), None) => assert!(found == records, "byte {place} of {file} changed the records"),
-                (Ok(_), Some(hit)) => panic!("byte {place} of {file} is in record {}, not found", hit.sequence),
+                (Ok(found), None) => assert!(found == records, "byte {byte_offset} of {file} changed the records"),
+                (Ok(_), Some(hit)) => panic!("byte {byte_offset} of {file} is in record {}, not found", hit.sequence),
                 (Err(OpenError::Damaged { file: at, offset, sequence, .. }), Some(hit)) => {
                     assert_eq!((at, offset, sequence), (file.clone(), hit.begin as u64, Some(Sequence(hit.sequence))));
                     refusals += 1;
                 }
-                (Err(error), None) => panic!("byte {place} of {file} matters to nobody, but {error}"),
-                (Err(error), Some(_)) => panic!("byte {place} of {file}: {error}"),
+                (Err(error), None) => panic!("byte {byte_offset} of {file} matters to nobody, but {error}"),
+                (Err(error), Some(_)) => panic!("byte {byte_offset} of {file}: {error}"),
             }
         }
     }
     assert!(refusals > 30_000, "{refusals}");
 }
 
-/// Disks and the system's cache read no less at a time, in bytes.
+/// The smallest unit that disks and the page cache read, in bytes.
 const BLOCK: usize = 4096;
 
 #[test]
@@ -119,7 +119,7 @@ fn every_block_that_the_disk_lost_is_found_where_it_is_or_held_nothing() {
             let damaged = storage.fork();
             damaged.make_unreadable(file, block..block + 1);
             let hit = extents.iter().find(|e| e.file == *file && e.end > block && e.begin < block + BLOCK);
-            // Nobody knows what stood behind the last record, unless the mark there can be read.
+            // Only a readable mark proves that no record follows the last one.
             let end = extents.iter().rfind(|e| e.file == *file).map_or(BLOCK, |last| last.end);
             let holds_mark = Some(file) == files.last() && (block..block + BLOCK).contains(&end);
             match check(&damaged) {
@@ -149,7 +149,7 @@ fn every_block_that_the_disk_lost_is_found_where_it_is_or_held_nothing() {
 }
 
 #[test]
-fn a_disk_that_gives_nothing_back_or_only_for_a_moment_has_lost_nothing() {
+fn total_and_transient_read_failures_are_not_corruption() {
     let (storage, records) = small_log();
     for file in segments(&storage) {
         let damaged = storage.fork();
@@ -175,13 +175,13 @@ fn without_the_mark_only_the_last_batch_can_be_taken_for_torn() {
     let (acknowledged_before, _) = records.split_at(records.len() - 3);
     let last_batch = extents(&storage).into_iter().rev().nth(2).unwrap().begin;
     let mut cut = 0;
-    for place in 4096..end {
+    for byte_offset in 4096..end {
         let damaged = storage.fork();
-        damaged.edit(&last_file, |bytes| bytes[place] ^= 0x40);
+        damaged.edit(&last_file, |bytes| bytes[byte_offset] ^= 0x40);
         match check(&damaged) {
-            Err(_) => assert!(place < last_batch),
+            Err(_) => assert!(byte_offset < last_batch),
             Ok(found) => {
-                assert!(place >= last_batch && found.len() < records.len());
+                assert!(byte_offset >= last_batch && found.len() < records.len());
                 assert!(found.starts_with(acknowledged_before));
                 assert!(records.starts_with(&found));
                 cut += 1;
@@ -196,9 +196,9 @@ fn every_shortened_and_every_lost_file_is_found() {
     let (storage, _) = small_log();
     for file in segments(&storage) {
         let length = storage.content(&file).unwrap().len();
-        for place in 0..length {
+        for byte_offset in 0..length {
             let damaged = storage.fork();
-            damaged.edit(&file, |bytes| bytes.truncate(place));
+            damaged.edit(&file, |bytes| bytes.truncate(byte_offset));
             let refusal = check(&damaged).unwrap_err();
             assert!(refusal.to_string().contains(&file), "{refusal}");
         }
@@ -237,8 +237,8 @@ fn exchanged_and_copied_segments_are_found() {
 
 #[test]
 fn bytes_that_a_client_stored_never_pass_for_records() {
-    // A log whose every record is known to somebody, salt excepted, is stored as a value in another log of the same
-    // shape; that value is then torn.
+    // A client stores the bytes of a similar log as a value, with a right or a wrong guess of the salt. The write of
+    // that value is then torn.
     let (known, _) = small_log();
     let file = segments(&known).pop().unwrap();
     let value = known.content(&file).unwrap()[4096..12_000].to_vec();
@@ -253,7 +253,7 @@ fn bytes_that_a_client_stored_never_pass_for_records() {
         log.append(&[Append { group: 1, parts: &[&value[..6000]] }]).unwrap();
         let last = segments(&storage).pop().unwrap();
         assert_eq!(last, file, "the same generation, as a forger would choose it");
-        // The power failed before anything of the record but its body, which also hides the mark, was kept.
+        // A power loss keeps only the record's body. Its header and the mark are lost.
         storage.edit(&last, |bytes| {
             bytes[before..before + 48].fill(0xee);
             bytes[before + 48 + 6000..].fill(0);
@@ -299,17 +299,17 @@ fn garbage() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Anything may lie in the folder: an answer, no panic, and only records that were once written.
+    /// With any file content, opening does not panic, and returns only records that were appended.
     #[test]
-    fn whatever_lies_in_the_files_opening_answers(
+    fn opening_arbitrarily_damaged_files_never_panics(
         edits in proptest::collection::vec((0_usize..4, 0_usize..16_384, garbage()), 1..6),
         copies in proptest::collection::vec((0_usize..4, 0_usize..32, 0_usize..32), 0..3),
     ) {
         let (storage, records) = small_log();
         let names = storage.names();
-        for (file, place, garbage) in edits {
+        for (file, byte_offset, garbage) in edits {
             storage.edit(&names[file], |bytes| {
-                for (byte, new) in bytes[place..].iter_mut().zip(garbage) {
+                for (byte, new) in bytes[byte_offset..].iter_mut().zip(garbage) {
                     *byte = new;
                 }
             });

@@ -1,4 +1,4 @@
-//! The log on a real folder: locks, modes, files that are not what they seem, writes that fail.
+//! Tests on a real folder: locks, file modes, symbolic links and failing writes.
 
 use std::fs;
 use std::io::{self, IoSlice};
@@ -62,7 +62,7 @@ fn one_vectored_write_may_have_more_parts_than_a_system_call_takes() {
 }
 
 #[test]
-fn a_second_opener_is_told_who_holds_the_folder() {
+fn the_error_for_a_locked_folder_names_the_process() {
     let home = tempfile::tempdir().unwrap();
     let first = Folder::open(home.path()).unwrap();
     let refused = Folder::open(home.path()).unwrap_err();
@@ -114,8 +114,7 @@ fn a_link_in_place_of_a_segment_is_not_followed() {
     assert!(matches!(refused, OpenError::Failed(_)), "{refused}");
 }
 
-/// A folder whose files cannot grow beyond a place, and in which no write may begin beyond it: what a limit on the
-/// size of files does.
+/// Simulates a file size limit: no file grows beyond `limit` bytes, and no write starts beyond it.
 struct Limited {
     folder: Folder,
     limit: u64,

@@ -71,7 +71,7 @@ fn every_changed_byte_and_every_shortening_is_found() {
         }
         let mut damaged = storage.fork();
         damaged.edit("identity", |bytes| bytes.truncate(place));
-        // With all of its text it proves whose folder it is, without any of its end it does not.
+        // A truncated file proves its owner only if all text before the checksum line is left.
         let opened = open_identity(&mut damaged, &member(3)).map_err(|error| error.to_string());
         match place >= length - "checksum 01234567\n".len() {
             true => assert_eq!(opened, Ok(IdentityFound::Repaired), "cut to {place}"),

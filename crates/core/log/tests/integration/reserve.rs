@@ -1,4 +1,4 @@
-//! A full disk: the log goes on in the segments of its reserve, says so, and fills the reserve again by itself.
+//! Tests of a full disk: the log uses its reserve, reports the shortage, and refills the reserve.
 
 use std::io::ErrorKind;
 
@@ -24,12 +24,12 @@ fn used(storage: &MemoryStorage) -> u64 {
     storage.names().iter().map(|name| storage.content(name).unwrap().len() as u64).sum()
 }
 
-/// Leaves room for so many more segments.
+/// Limits the free space to this number of segments.
 fn leave_room(storage: &MemoryStorage, segments: u64) {
     storage.set_capacity(Some(used(storage) + segments * options().segment_size));
 }
 
-/// Appends until there is a shortage with so many segments left.
+/// Appends until there is a shortage with `left` spare segments.
 fn append_until(log: &mut Log<MemoryStorage>, left: usize) -> Sequence {
     loop {
         let last = append(log, &[1; 700]).unwrap();
@@ -40,7 +40,7 @@ fn append_until(log: &mut Log<MemoryStorage>, left: usize) -> Sequence {
 }
 
 #[test]
-fn a_full_disk_is_gone_on_from_in_the_reserve_until_that_is_used_up() {
+fn appends_on_a_full_disk_succeed_until_the_reserve_is_used_up() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);
     assert_eq!((log.status().spares, storage.names().len()), (RESERVE, 1 + RESERVE), "made ahead");
@@ -54,7 +54,7 @@ fn a_full_disk_is_gone_on_from_in_the_reserve_until_that_is_used_up() {
     assert!(matches!(full, AppendError::Full { appended: 0, .. }), "{full:?}");
     assert!(full.to_string().contains("reserve is used up"), "{full}");
     assert!(log.status().failure.is_none());
-    // As full as it is, it can be opened, and says so.
+    // The log opens on the full disk, and reports the shortage.
     let last = log.status().last;
     let (again, records) = open(&storage.fork().crash(3));
     assert_eq!(records.last().unwrap().sequence, last);
@@ -81,7 +81,7 @@ fn the_shortage_is_over_when_the_reserve_is_whole_again() {
 }
 
 #[test]
-fn what_is_purged_goes_to_the_reserve() {
+fn purged_segments_refill_the_reserve() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);
     leave_room(&storage, 3);

@@ -1,4 +1,4 @@
-//! The log in its daily life: append, roll, purge, restart, failures of the storage.
+//! Tests of normal operation: append, roll, purge and restart, and failures of the storage.
 
 use std::io::ErrorKind;
 
@@ -18,7 +18,7 @@ fn append(log: &mut Log<MemoryStorage>, bytes: &[u8]) -> Result<Sequence, Append
 }
 
 #[test]
-fn what_was_appended_is_there_after_a_restart() {
+fn appended_records_survive_a_restart() {
     let storage = MemoryStorage::new();
     let (mut log, records, report) = open(&storage);
     assert!(records.is_empty() && report.created);
@@ -58,7 +58,7 @@ fn full_segments_are_followed_by_others_and_purged_ones_are_used_again() {
     assert_eq!(log.status().first, after.first);
 }
 
-/// What is written of a page only in part has to be read from the disk first, and the batch, or the mark behind it, would wait.
+/// A partial write of a page makes the kernel read the page first, which would delay the batch or its mark.
 #[test]
 fn nothing_of_a_purged_segment_is_left_in_a_page_that_is_written_to() {
     const PAGE: u64 = 4096;
@@ -170,7 +170,7 @@ fn the_longest_record_fits_and_a_longer_one_is_refused_by_name() {
 }
 
 #[test]
-fn the_segment_size_has_a_range_and_may_change_between_lives() {
+fn the_segment_size_has_a_range_and_may_change_at_a_restart() {
     for bad in [0, 4096, 16 << 10 | 1, 2 << 30] {
         let options = LogOptions { segment_size: bad, ..options() };
         let refused = Log::open(MemoryStorage::new(), options).err().unwrap();
@@ -190,7 +190,7 @@ fn the_segment_size_has_a_range_and_may_change_between_lives() {
 }
 
 #[test]
-fn the_first_failure_is_the_last_word() {
+fn every_call_after_a_failure_returns_that_failure() {
     let changing = [Operation::Write, Operation::Sync];
     for operation in changing {
         let storage = MemoryStorage::new();
@@ -204,8 +204,8 @@ fn the_first_failure_is_the_last_word() {
             assert_eq!(log.purge(Sequence(1)).unwrap_err().to_string(), first.to_string());
         }
         assert!(log.status().failure.is_some());
-        // The cache still shows the record whose sync failed; the device never got it. The next life must not
-        // take it for durable.
+        // The record whose sync failed is in the page cache, but not on the device. Recovery must not treat it as
+        // durable.
         let (_, records, _) = open(&storage.kill());
         assert_eq!(records.len(), 1, "after a failed {operation:?}");
     }

@@ -1,5 +1,5 @@
-//! Tests of salvage: it finds all intact records, and never claims an end that it did not read. A salvaged log opens again and its
-//! records stay, wherever a crash interrupts the salvaging.
+//! Tests of salvage: it finds all intact records, and never claims an end that it did not read. A salvaged log opens
+//! again and its records stay, wherever a crash interrupts the salvaging.
 
 use std::ops::ControlFlow;
 
@@ -70,7 +70,7 @@ fn segments(storage: &MemoryStorage) -> Vec<String> {
     storage.names().into_iter().filter(|name| name.ends_with(".segment")).collect()
 }
 
-/// The ends of data records, by file.
+/// The file, the start offset and the end offset of the last data record.
 fn last_record(storage: &MemoryStorage) -> (String, usize, usize) {
     let mut last = None;
     inspect(&mut storage.kill(), |finding| {
@@ -85,7 +85,7 @@ fn last_record(storage: &MemoryStorage) -> (String, usize, usize) {
     last.unwrap()
 }
 
-/// Salvages, checks what comes of it, and returns what is known of the end; `None` if the log was sound.
+/// Salvages the log, checks the result, and returns how well the end is known. `None` if the log opens.
 fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
     let refusal = match Log::open(damaged.kill(), options()) {
         Ok((_, found, _)) => {
@@ -114,7 +114,7 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
 }
 
 #[test]
-fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
+fn one_changed_byte_loses_only_its_record() {
     let (storage, records, _) = sample(85);
     let (last_file, begin, end) = last_record(&storage);
     let mut read = 0;
@@ -139,7 +139,7 @@ fn of_a_log_with_one_changed_byte_only_what_that_byte_is_in_is_lost() {
 }
 
 #[test]
-fn of_a_log_of_which_the_disk_lost_a_block_the_end_is_known_unless_it_stood_there() {
+fn the_end_is_known_unless_it_is_in_the_unreadable_block() {
     let (storage, records, _) = sample(85);
     let (last_file, begin, end) = last_record(&storage);
     let mut read = 0;
@@ -256,7 +256,7 @@ fn a_segment_that_is_lost_behind_a_damaged_one_is_missed() {
     assert_eq!(salvage(&mut storage.kill()).unwrap().end, KnownEnd::Unknown);
 }
 
-/// An opening reads only the two newest segments past the system's cache.
+/// Recovery bypasses the page cache only for the two newest segments.
 #[test]
 fn damage_that_the_cache_hides_is_found_with_the_damage_that_is_seen() {
     let (storage, records, _) = sample(170);
@@ -271,7 +271,7 @@ fn damage_that_the_cache_hides_is_found_with_the_damage_that_is_seen() {
 }
 
 #[test]
-fn a_lost_write_that_left_the_mark_before_it_in_its_place_does_not_hide_what_stands_behind() {
+fn a_stale_mark_from_a_lost_write_hides_no_later_record() {
     let (storage, ..) = sample(5);
     let stray = MisdirectedWrite { suffix: ".segment", from: 4096, lands: None, late: true, seed: 2 };
     let (mut log, ..) = Log::open(storage.kill(), options()).unwrap();

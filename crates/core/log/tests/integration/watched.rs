@@ -1,4 +1,4 @@
-//! A log that is looked at while it goes on: what it begins and gives back meanwhile is no damage.
+//! Tests of inspecting a running log: segments that are created or purged meanwhile do not count as damage.
 
 use std::io::{self, ErrorKind, IoSlice};
 
@@ -6,10 +6,10 @@ use conclave_log::inspect::{Finding, inspect};
 use conclave_log::memory::{MemoryFile, MemoryStorage};
 use conclave_log::{Append, Log, LogOptions, Sequence, Storage};
 
-/// Records that stay when the beginning is given back: a few segments.
+/// The number of records that a purge keeps: a few segments.
 const KEPT: u64 = 12;
 
-/// Reads the folder of a log that appends before every so many looks, and now and then gives back its beginning.
+/// A read-only view of a log that appends a record after each `every` accesses, and sometimes purges.
 struct Busy {
     folder: MemoryStorage,
     log: Log<MemoryStorage>,
@@ -104,8 +104,8 @@ impl Storage for Busy {
 }
 
 #[test]
-fn a_log_that_goes_on_while_it_is_looked_at_is_found_whole() {
-    // More often than that, a segment would be full before anybody can read it.
+fn inspecting_a_running_log_reports_no_damage() {
+    // With more frequent appends, a segment would fill up before the inspector has read it.
     for every in 4..60 {
         let mut busy = Busy::new(every);
         for _ in 0..20 {

@@ -1,6 +1,6 @@
-//! An archive over a disk that fails, fills up and loses power, kept by processes that are killed: whatever was told to be
-//! there can be restored ever after, as it was, for as long as it is to be kept; and no other moment is given back for one that
-//! is missing.
+//! Fault tests of an archive: the disk fails, fills up and loses power, and the process is killed. Every entry that was
+//! reported as backed up must stay restorable until it expires. A restore must never substitute another state for a
+//! missing one.
 
 use std::time::Duration;
 
@@ -13,67 +13,67 @@ use crate::BackupOptions;
 use member::{Archived, Random};
 use node::View;
 
-/// Steps of one walk.
+/// The number of steps in one random walk.
 const STEPS: u64 = 400;
 const WALKS: u64 = 150;
-/// How far back everything can be restored, where something is removed at all; and how often the whole state is put there.
+/// The retention, in the walks that expire objects.
 const KEEP_MILLISECONDS: u64 = 60_000;
 const SNAPSHOT_EVERY: Duration = Duration::from_secs(25);
 
-struct World {
-    chance: Random,
+struct Simulation {
+    rng: Random,
     folder: MemoryStorage,
-    /// Opened anew after every failure, as the keeper does.
+    /// Reopened after every failure, as in the worker.
     store: Option<FolderStore<MemoryStorage>>,
     writer: ArchiveWriter,
     /// A full copy that is under way.
     copy: Option<FullCopy>,
     keep: Duration,
     state: State,
-    /// All entries, and how many of them the archivist was given.
+    /// All committed entries. The writer has received the first `given` of them.
     log: Vec<Entry<Batch>>,
     given: usize,
-    /// The state behind each entry: its revision, its time and its hash.
-    behind: BTreeMap<u64, (u64, u64, u128)>,
-    /// What was told to be there, by the index of the entry.
-    told: Vec<u64>,
-    /// What happened, to see that it did.
-    met: BTreeMap<&'static str, u64>,
+    /// The revision, the time and the hash of the state after each entry.
+    state_after: BTreeMap<u64, (u64, u64, u128)>,
+    /// The indexes that the writer has reported as backed up.
+    reported: Vec<u64>,
+    /// How often each kind of event occurred, to prove that the walks cover it.
+    coverage: BTreeMap<&'static str, u64>,
 }
 
-impl World {
-    fn new(seed: u64) -> World {
+impl Simulation {
+    fn new(seed: u64) -> Simulation {
         let folder = MemoryStorage::new();
         let keep = Duration::from_millis(if seed.is_multiple_of(2) { KEEP_MILLISECONDS } else { 0 });
         let state = State::new(&SPECS);
-        World {
-            chance: Random(seed),
+        Simulation {
+            rng: Random(seed),
             writer: writer(keep),
             folder,
             store: None,
             copy: None,
             keep,
-            behind: BTreeMap::from([(0, (state.revision(), 0, state.hash()))]),
+            state_after: BTreeMap::from([(0, (state.revision(), 0, state.hash()))]),
             state,
             log: Vec::new(),
             given: 0,
-            told: Vec::new(),
-            met: BTreeMap::new(),
+            reported: Vec::new(),
+            coverage: BTreeMap::new(),
         }
     }
 
     fn below(&mut self, bound: u64) -> u64 {
-        self.chance.next() % bound
+        self.rng.next() % bound
     }
 
-    fn meet(&mut self, what: &'static str) {
-        *self.met.entry(what).or_default() += 1;
+    fn cover(&mut self, event: &'static str) {
+        *self.coverage.entry(event).or_default() += 1;
     }
 
     fn step(&mut self) {
         match self.below(20) {
             0..12 => self.commit(),
-            12..16 => self.put_there(),
+            12..16 => self.flush(),
             16 => self.fail_next(),
             17 => {
                 let left = self.below(4000);
@@ -90,12 +90,12 @@ impl World {
         }
     }
 
-    /// An entry of one to three changes. It comes to the archivist now or later.
+    /// Commits an entry of one to three changes. The writer receives it now or later.
     fn commit(&mut self) {
         let mut deltas = Vec::new();
         for _ in 0..=self.below(3) {
             let key = self.below(40);
-            let value = self.chance.next();
+            let value = self.rng.next();
             let time = 1000 * (self.state.revision() + 1);
             let mut transaction = self.state.begin(time);
             transaction.put(TABLE, &key.to_be_bytes(), &value.to_be_bytes(), LeaseId::NONE);
@@ -103,47 +103,47 @@ impl World {
         }
         self.log.push(Entry { term: Term(1), body: Body::Command(Batch::seal(&deltas)) });
         let now = (self.state.revision(), self.state.time_milliseconds(), self.state.hash());
-        self.behind.insert(self.log.len() as u64, now);
+        self.state_after.insert(self.log.len() as u64, now);
         if self.below(3) > 0 {
             self.give();
         }
     }
 
-    /// The archivist gets the entries that are on their way. One in twenty found no room in the queue.
+    /// Passes the pending entries to the writer, and drops one in twenty.
     fn give(&mut self) {
         while self.given < self.log.len() {
             let entry = self.log[self.given].clone();
             self.given += 1;
             if self.below(20) == 0 {
-                self.meet("entries left out");
+                self.cover("entries left out");
             } else {
                 self.writer.take((self.given as u64, entry));
             }
         }
     }
 
-    /// As the keeper does it.
-    fn put_there(&mut self) {
-        let result = self.try_to_put_there();
-        self.hear();
+    /// Flushes the writer, as the worker does.
+    fn flush(&mut self) {
+        let result = self.try_flush();
+        self.collect_reports();
         if result.is_err() {
-            self.meet("failures");
+            self.cover("failures");
             self.store = None;
         }
     }
 
-    fn try_to_put_there(&mut self) -> io::Result<()> {
+    fn try_flush(&mut self) -> io::Result<()> {
         let view = self.view();
         let store = match &mut self.store {
             Some(store) => store,
             closed => closed.insert(FolderStore::over(self.folder.clone())?),
         };
         self.writer.put_entries(store, &view)?;
-        if self.writer.lacks_state(&view) {
+        if self.writer.is_copy_due(&view) {
             self.copy = Some(self.writer.begin_copy(&view));
         }
-        // One in three is slow, and further entries pass it.
-        let Some(copy) = self.copy.take_if(|_| !self.chance.next().is_multiple_of(3)) else { return Ok(()) };
+        // One full copy in three stays pending, so that later entries overtake it.
+        let Some(copy) = self.copy.take_if(|_| !self.rng.next().is_multiple_of(3)) else { return Ok(()) };
         let now = copy.time_milliseconds;
         let result = finish(&mut self.writer, store, copy);
         let expired = expiry::expired(&store.list()?, ENSEMBLE, now, self.keep);
@@ -154,22 +154,22 @@ impl World {
         view(&self.state, self.log.len() as u64)
     }
 
-    /// Takes in what the archivist tells.
-    fn hear(&mut self) {
-        for news in self.writer.news() {
-            match news {
+    /// Records the writer's reports.
+    fn collect_reports(&mut self) {
+        for report in self.writer.take_reports() {
+            match report {
                 Archived::State { index, reached, .. } => {
-                    self.meet("states put there");
+                    self.cover("states put there");
                     if reached < index {
-                        self.meet("states ahead of the entries");
+                        self.cover("states ahead of the entries");
                     }
-                    self.told.push(index);
+                    self.reported.push(index);
                 }
                 Archived::Entries { last, .. } => {
-                    self.meet("entries put there");
-                    self.told.push(last);
+                    self.cover("entries put there");
+                    self.reported.push(last);
                 }
-                other => unreachable!("that is the keeper's to tell: {other:?}"),
+                other => unreachable!("only the worker reports this: {other:?}"),
             }
         }
     }
@@ -190,84 +190,89 @@ impl World {
         self.folder.fail_next(operation, kind);
     }
 
-    /// The process dies, perhaps in the middle of what it does, and perhaps with the power; and the next begins.
+    /// Kills the process or cuts the power, possibly during a flush, and restarts.
     fn die(&mut self) {
         let left = self.below(12);
         self.folder.halt_after(left);
-        self.put_there();
+        self.flush();
         self.folder.set_capacity(None);
         self.folder = if self.below(2) == 0 {
-            self.meet("kills");
+            self.cover("kills");
             self.folder.kill()
         } else {
-            self.meet("losses of power");
-            self.folder.crash(self.chance.next())
+            self.cover("losses of power");
+            self.folder.crash(self.rng.next())
         };
         self.store = None;
         self.copy = None;
         self.writer = writer(self.keep);
-        // What the member's log holds behind its own snapshot is applied again.
+        // A restarted member applies the entries after its snapshot again.
         self.given = self.given.saturating_sub(usize::try_from(self.below(30)).expect("a small number"));
-        self.look();
+        self.check_restores();
     }
 
-    /// Whatever was told to be there is there.
-    fn look(&mut self) {
+    /// Checks that the reported entries can be restored.
+    fn check_restores(&mut self) {
         let folder = self.folder.fork();
         folder.fail_nothing();
         let names = FolderStore::over(folder.clone()).and_then(|mut store| store.list()).expect("nothing fails here");
         let content = |name: String| (name.clone(), folder.content(&name).expect("it is listed"));
         let store = Memory(names.into_iter().map(content).collect());
-        let newest = self.told.iter().copied().max();
+        let newest = self.reported.iter().copied().max();
         match restored(&store, Until::Newest) {
             Ok(found) => {
                 assert!(
                     Some(found.last.1) >= newest,
-                    "it ends at {:?}, and {newest:?} was told to be there",
+                    "it ends at {:?}, and {newest:?} was reported as backed up",
                     found.last
                 );
-                assert_eq!(found.state.hash(), self.behind[&found.last.1].2, "entry {}", found.last.1);
+                assert_eq!(found.state.hash(), self.state_after[&found.last.1].2, "entry {}", found.last.1);
             }
             // Entries that wait for their full copy show that later changes are lost.
             Err(RestoreError::Hole { before, behind: None, .. }) => {
-                assert!(Some(before.index) >= newest, "it ends at {before:?}, and {newest:?} was told to be there");
-                self.meet("entries without their state");
+                assert!(
+                    Some(before.index) >= newest,
+                    "it ends at {before:?}, and {newest:?} was reported as backed up"
+                );
+                self.cover("entries without their state");
             }
-            Err(why) => assert_eq!(newest, None, "{why}"),
+            Err(error) => assert_eq!(newest, None, "{error}"),
         }
         let kept_from = self.state.time_milliseconds().saturating_sub(KEEP_MILLISECONDS);
         for _ in 0..4 {
-            if self.told.is_empty() {
+            if self.reported.is_empty() {
                 return;
             }
-            let at = self.below(self.told.len() as u64);
-            let index = self.told[usize::try_from(at).expect("it is in memory")];
-            let (revision, time, hash) = self.behind[&index];
+            let at = self.below(self.reported.len() as u64);
+            let index = self.reported[usize::try_from(at).expect("it is in memory")];
+            let (revision, time, hash) = self.state_after[&index];
             if self.keep > Duration::ZERO && time < kept_from {
                 continue;
             }
-            self.meet("moments restored");
+            self.cover("moments restored");
             let found =
-                restored(&store, Until::Revision(revision)).unwrap_or_else(|why| panic!("entry {index}: {why}"));
+                restored(&store, Until::Revision(revision)).unwrap_or_else(|error| panic!("entry {index}: {error}"));
             assert_eq!((found.state.revision(), found.state.hash()), (revision, hash), "entry {index}");
         }
-        self.look_at_any_time(&store, newest.expect("something was told"));
+        self.check_random_time(&store, newest.expect("an entry was reported"));
     }
 
-    /// A moment between comes back as it was, or is refused.
-    fn look_at_any_time(&mut self, store: &Memory, newest: u64) {
+    /// Checks that a restore to a random time returns the exact state or fails.
+    fn check_random_time(&mut self, store: &Memory, newest: u64) {
         let index = self.below(newest + 1);
-        let (_, time, hash) = self.behind[&index];
+        let (_, time, hash) = self.state_after[&index];
         match restored(store, Until::UnixMilliseconds(time)) {
             Ok(found) => assert_eq!(found.state.hash(), hash, "entry {index}"),
             Err(RestoreError::Hole { before, behind, .. }) => {
                 let end = behind.map_or(newest + 1, |behind| behind.index);
                 assert!((before.index..end).contains(&index), "entry {index}: {before:?} {behind:?}");
                 assert!(behind.is_some() || index == newest, "a state follows every hole before entry {newest}");
-                self.meet("holes named");
+                self.cover("holes named");
             }
-            Err(RestoreError::Ended { end }) => panic!("entry {index} was told to be there: {end:?}"),
-            Err(RestoreError::Failed(why)) => assert!(why.to_string().contains("begins later"), "entry {index}: {why}"),
+            Err(RestoreError::Ended { end }) => panic!("entry {index} was reported as backed up: {end:?}"),
+            Err(RestoreError::Failed(error)) => {
+                assert!(error.to_string().contains("begins later"), "entry {index}: {error}");
+            }
         }
     }
 }
@@ -289,7 +294,7 @@ pub(super) fn writer(keep: Duration) -> ArchiveWriter {
     ArchiveWriter::new(NodeId(1), options)
 }
 
-/// Entries of one change each, one to a second, and the state behind each.
+/// Entries of one change each, one per second, each with the state after it.
 pub(super) fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
     let mut state = State::new(&SPECS);
     let mut entry = |number: u64| {
@@ -301,7 +306,7 @@ pub(super) fn entries(count: u64) -> Vec<(Entry<Batch>, State)> {
     (0..count).map(&mut entry).collect()
 }
 
-/// Gives the archivist entries with these numbers, of which the first is 1.
+/// Passes the entries with these indexes to the writer. Indexes start at 1.
 pub(super) fn take(
     writer: &mut ArchiveWriter,
     entries: &[(Entry<Batch>, State)],
@@ -322,11 +327,11 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("memory takes it");
     put_state(&mut writer, &mut store, &first).expect("memory takes it");
-    // Under load the entries up to the present state are still on their way when the next one is due.
+    // Under load, a snapshot becomes due before the writer has received all entries that it covers.
     take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
     writer.put_entries(&mut store, &ahead).expect("memory takes it");
-    assert!(writer.lacks_state(&ahead), "the interval has passed");
+    assert!(writer.is_copy_due(&ahead), "the interval has passed");
     put_state(&mut writer, &mut store, &ahead).expect("memory takes it");
     take(&mut writer, &entries, 11..=40);
     writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("memory takes it");
@@ -334,14 +339,14 @@ fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
         let revision = state.revision();
         let time = state.time_milliseconds();
         for until in [Until::Revision(revision), Until::UnixMilliseconds(time)] {
-            let found = restored(&store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+            let found = restored(&store, until).unwrap_or_else(|error| panic!("{until:?}: {error}"));
             assert_eq!(found.state.hash(), state.hash(), "{until:?}");
         }
     }
 }
 
 #[test]
-fn entries_wait_while_nothing_can_be_put_there() {
+fn entries_stay_pending_while_the_store_is_full() {
     let folder = MemoryStorage::new();
     let mut store = FolderStore::over(folder.clone()).expect("nothing fails yet");
     let mut writer = writer(Duration::ZERO);
@@ -355,7 +360,7 @@ fn entries_wait_while_nothing_can_be_put_there() {
         take(&mut writer, &entries, number..=number);
         let now = view(&entries[usize::try_from(number - 1).expect("it is small")].1, number);
         writer.put_entries(&mut store, &now).expect_err("there is no room");
-        assert!(!writer.lacks_state(&now), "nothing is missing");
+        assert!(!writer.is_copy_due(&now), "nothing is missing");
         assert_eq!(folder.names().len(), 1, "nothing is left of the attempt");
     }
     folder.set_capacity(None);
@@ -369,19 +374,19 @@ fn entries_wait_while_nothing_can_be_put_there() {
 }
 
 #[test]
-fn what_was_told_to_be_in_the_archive_can_be_restored_whatever_happens_to_its_disk() {
-    let mut met = BTreeMap::new();
+fn reported_entries_can_be_restored_after_disk_faults() {
+    let mut coverage = BTreeMap::new();
     for seed in 0..WALKS {
-        let mut world = World::new(seed);
+        let mut simulation = Simulation::new(seed);
         for _ in 0..STEPS {
-            world.step();
+            simulation.step();
         }
-        world.look();
-        for (what, count) in world.met {
-            *met.entry(what).or_insert(0) += count;
+        simulation.check_restores();
+        for (event, count) in simulation.coverage {
+            *coverage.entry(event).or_insert(0) += count;
         }
     }
-    for what in [
+    for event in [
         "entries left out",
         "states put there",
         "states ahead of the entries",
@@ -393,6 +398,6 @@ fn what_was_told_to_be_in_the_archive_can_be_restored_whatever_happens_to_its_di
         "holes named",
         "entries without their state",
     ] {
-        assert!(met.get(what).is_some_and(|count| *count > 100), "{what}: {met:?}");
+        assert!(coverage.get(event).is_some_and(|count| *count > 100), "{event}: {coverage:?}");
     }
 }

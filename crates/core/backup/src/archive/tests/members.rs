@@ -20,7 +20,7 @@ fn write(writer: &mut ArchiveWriter, store: &mut Memory, log: &Log, numbers: std
         take(writer, log, number..=number);
         let view = view_at(log, number);
         writer.put_entries(store, &view).unwrap();
-        if writer.lacks_state(&view) {
+        if writer.is_copy_due(&view) {
             put_state(writer, store, &view).unwrap();
         }
     }
@@ -95,7 +95,7 @@ fn another_cluster_below_the_folder_of_a_member_is_not_taken_for_its_own() {
 #[test]
 fn a_replaced_member_goes_on_in_the_folder_of_its_name() {
     let log = entries(20);
-    // It gets the log from its start, from a snapshot before the end of the archive, or from one behind it.
+    // The new member's log starts at entry 1, before the end of the archive, or after that end.
     for (first, snapshots) in [(1, 1), (8, 1), (15, 2)] {
         let mut store = member(&log, 1..=10);
         write(&mut writer(Duration::ZERO), &mut store, &log, first..=20);
@@ -113,7 +113,7 @@ fn a_member_that_caught_up_by_a_snapshot_backs_it_up_although_no_entry_follows()
     let idle = view_at(&log, 15);
     writer.expect_no_entries();
     writer.put_entries(&mut store, &idle).unwrap();
-    assert!(writer.lacks_state(&idle));
+    assert!(writer.is_copy_due(&idle));
     put_state(&mut writer, &mut store, &idle).unwrap();
     assert_eq!(writer.saved(), 15);
     write(&mut writer, &mut store, &log, 16..=20);
@@ -195,10 +195,10 @@ fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
         let idle = view_at(&log, 10);
         write(&mut writer, &mut store, &log, 1..=10);
         writer.verify(&mut store).unwrap();
-        assert!(!writer.lacks_state(&idle));
+        assert!(!writer.is_copy_due(&idle));
         store.0.retain(|name, _| !name.ends_with(deleted));
         writer.verify(&mut store).unwrap();
-        assert!(writer.lacks_state(&idle) && writer.saved() < 10, "{deleted}");
+        assert!(writer.is_copy_due(&idle) && writer.saved() < 10, "{deleted}");
         put_state(&mut writer, &mut store, &idle).unwrap();
         write(&mut writer, &mut store, &log, 11..=20);
         assert_eq!(restored(&store, Until::Newest).unwrap().state.hash(), log[19].1.hash(), "{deleted}");
@@ -215,7 +215,7 @@ fn copy(ensemble: u64, index: u64, time_milliseconds: u64) -> Object {
 fn an_earlier_cluster_expires_once_this_one_has_run_for_the_whole_time() {
     let old = copy(1, 9, 10);
     let tail = Object::Entries { ensemble: 1, first: 10, last: 11 };
-    // The cluster 2 was restored at 900, from a backup that ends at 20. The cluster 3 has changed of late.
+    // Cluster 2 was restored at time 900, from a backup that ends at time 20. Cluster 3 has changed recently.
     let all = [old, tail, copy(2, 1, 20), copy(2, 5, 950), copy(3, 1, 5), copy(3, 2, 1040)].map(Object::name);
     let expired = |now, keep| expiry::expired(&all, 2, now, Duration::from_millis(keep));
     assert_eq!([expired(950, 100), expired(1049, 100), expired(5000, 0)], [[]; 3]);
@@ -257,5 +257,5 @@ fn full_copies_go_on_after_one_by_a_clock_that_was_ahead() {
     put_state(&mut writer, &mut store, &view(&ahead, 2)).unwrap();
     write(&mut writer, &mut store, &log, 3..=3);
     assert_eq!(states(&mut store).unwrap().len(), 2);
-    assert!(!writer.lacks_state(&view_at(&log, 3)));
+    assert!(!writer.is_copy_due(&view_at(&log, 3)));
 }

@@ -103,7 +103,7 @@ impl ObjectStore for Memory {
     }
 }
 
-/// A history of 60 revisions, three to an entry and one to a second; states in the archive behind entries 0, 8 and 16.
+/// A history of 60 revisions, three per entry and one per second, with snapshots after the entries 0, 8 and 16.
 fn history() -> (Memory, Vec<State>) {
     let mut store = Memory::default();
     let mut state = State::new(&SPECS);
@@ -144,7 +144,7 @@ fn restored(store: &Memory, until: Until) -> Result<Restored, RestoreError> {
     restore(&store.place(), &[Arc::new(Notes) as Arc<dyn Protocol>], None, until)
 }
 
-/// What a member publishes behind this entry.
+/// The view that a member publishes after this entry.
 fn view(state: &State, index: u64) -> View {
     let members = Members { ensemble_id: ENSEMBLE, version: 1, changing: false, list: Vec::new() };
     View { state: state.clone(), index, term: 1, members: Arc::new(members) }
@@ -169,7 +169,7 @@ fn every_revision_and_every_moment_comes_back() {
 }
 
 #[test]
-fn what_is_not_there_is_said() {
+fn a_target_outside_the_archive_is_refused() {
     let (store, states) = history();
     let beyond = states[60].revision() + 1;
     let refused = restored(&store, Until::Revision(beyond)).err().expect("it is not reached").to_string();
@@ -207,7 +207,7 @@ fn a_tail_that_is_cut_packed_or_replaced_is_refused() {
 fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
     const RESTORED: u64 = 7;
     let (mut store, states) = history();
-    // It begins with a state that is older than the snapshots of the other one.
+    // The restored cluster starts with a state that is older than its origin's newest snapshots.
     let mut state = states[10].clone();
     let revision = state.revision();
     let time_milliseconds = state.time_milliseconds();
