@@ -68,7 +68,7 @@ impl Controller {
     pub(super) fn candidates(&self, reason: Reason) -> Candidates<'_> {
         let mut ranked = Vec::new();
         let mut excluded = Vec::new();
-        for replica in &self.topology.replicas {
+        for replica in &self.topology().replicas {
             match self.candidate(replica, reason) {
                 Ok(candidate) => ranked.push(candidate),
                 Err(flaw) => excluded.push((&replica.address, flaw)),
@@ -78,7 +78,7 @@ impl Controller {
         let linked = ranked.iter().filter(|candidate| !candidate.has_restarted);
         let least = linked.map(|candidate| candidate.link_down).min().unwrap_or_default();
         ranked.retain(|candidate| {
-            let is_current = candidate.link_down <= least.saturating_add(self.options.stale_after());
+            let is_current = candidate.link_down <= least.saturating_add(self.options().stale_after());
             if !is_current {
                 excluded.push((candidate.address, "lost its link long before the others"));
             }
@@ -96,7 +96,7 @@ impl Controller {
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
             // A held server lacks all writes since the failover, whatever its offset is.
-            let is_held = self.topology.replica(candidate.address).is_some_and(|replica| replica.held.is_some());
+            let is_held = self.topology().replica(candidate.address).is_some_and(|replica| replica.held.is_some());
             (is_held, candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
@@ -105,7 +105,7 @@ impl Controller {
     fn candidate<'a>(&'a self, replica: &'a Server, reason: Reason) -> Result<Candidate<'a>, &'static str> {
         let address = &replica.address;
         let observed = self.observed(address).filter(|observed| observed.info().is_some());
-        let Some(observed) = observed.filter(|_| self.silence(address) < self.options.answer_wait()) else {
+        let Some(observed) = observed.filter(|_| self.silence(address) < self.options().answer_wait()) else {
             return Err("does not answer");
         };
         let info = self.info(replica).ok_or("has restarted")?;
@@ -118,10 +118,10 @@ impl Controller {
         let history = self.history(replica, info, reason).or(may_be_empty.then_some(History::Unknown));
         let history = history.ok_or("does not hold the master's data")?;
         // A master that restarted long ago has taken writes since. A replica that missed them is no better.
-        let master = self.observed(&self.topology.master.address).and_then(|observed| observed.sample.as_ref());
+        let master = self.observed(&self.topology().master.address).and_then(|observed| observed.sample.as_ref());
         let is_overtaken = reason == Reason::Restarted
             && master.is_some_and(|sample| sample.info.has_keys())
-            && link_down > self.options.stale_after();
+            && link_down > self.options().stale_after();
         let successor = self.successor().filter(|_| reason != Reason::Planned);
         let is_successor = successor == Some(address);
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
@@ -132,7 +132,7 @@ impl Controller {
             (info.write_error.is_some(), "refuses writes, because its disk fails"),
             (has_restarted && !info.has_keys() && !may_be_empty, "is empty, and was never linked since its start"),
             ((replica.is_stale || is_overtaken) && !is_forced, "had no link for 10 times down-after-milliseconds"),
-            (observed.rejected_at.is_some_and(|time| self.now < time + REJECTED_FOR), "rejected its promotion"),
+            (observed.rejected_at.is_some_and(|time| self.now() < time + REJECTED_FOR), "rejected its promotion"),
             (reason == Reason::Planned && !info.is_linked(), "is not linked to the master"),
             (reason == Reason::Planned && history != History::Current, "has not reached the master's replication ID"),
             (successor.is_some() && !is_successor, "is not the new master"),
@@ -156,15 +156,15 @@ impl Controller {
         let is_without_data = |Server { address, .. }: &Server| {
             let last = self.observed(address).and_then(|observed| observed.sample.as_ref());
             last.is_none_or(|last| !last.info.has_keys() && !last.info.is_loading)
-                || self.silence(address) >= self.options.failover_timeout
+                || self.silence(address) >= self.options().failover_timeout
         };
         matches!(reason, Reason::Refused | Reason::Silent)
-            && self.master_silence() >= self.options.failover_timeout
-            && self.topology.replicas.iter().all(is_without_data)
+            && self.master_silence() >= self.options().failover_timeout
+            && self.topology().replicas.iter().all(is_without_data)
     }
 
     fn history(&self, replica: &Server, info: &Info, reason: Reason) -> Option<History> {
-        let topology = &self.topology;
+        let topology = self.topology();
         let of = |id: &str| match id {
             "" => None,
             id if id == topology.replication_id => Some(History::Current),

@@ -99,10 +99,10 @@ impl Provisional {
 impl Controller {
     /// Whether a replica with this answer may copy the master with that one.
     pub(super) fn may_copy(&self, replica: &Server, info: &Info, master: &Info) -> bool {
-        let Some(provisional) = &self.topology.provisional else { return true };
+        let Some(provisional) = &self.topology().provisional else { return true };
         let is_intact = provisional.master_data() == MasterData::Intact;
         // All its data have come from this master, which has lost none. Another server may follow it by an unsaved role.
-        let is_own_replica = info.follows(&self.topology.master.address)
+        let is_own_replica = info.follows(&self.topology().master.address)
             && is_intact
             && !(provisional.has_master_restarted || replica.is_former_master || replica.held.is_some());
         is_own_replica
@@ -114,7 +114,7 @@ impl Controller {
     /// Whether the replica must be a replica of nothing now. A master could take a write between its proof and its copy, so it stops first.
     pub(super) fn must_hold(&self, replica: &Server) -> bool {
         let Some((info, master)) = self.info(replica).zip(self.healthy_master()) else { return false };
-        self.topology.provisional.is_some()
+        self.topology().provisional.is_some()
             && !info.is_loading
             && (info.is_master() || !self.may_copy(replica, info, master))
     }

@@ -20,16 +20,16 @@ pub(super) enum Target<'a> {
 
 impl Controller {
     pub(super) fn fail_over(&mut self) {
-        if !self.is_in_charge() && !self.topology.is_changing_roles() {
+        if !self.is_in_charge() && !self.topology().is_changing_roles() {
             return;
         }
-        match self.topology.failover.clone() {
+        match self.topology().failover.clone() {
             Some(failover) if failover.phase() == Phase::Promoting => self.promote(&failover),
-            _ if self.fault.is_some() => self.choose(),
+            _ if self.health().fault().is_some() => self.choose(),
             Some(failover) if failover.phase() == Phase::Reverting => self.restore_master(),
             Some(failover) if failover.phase() == Phase::Demoting => self.demote(&failover),
             // A backup of the rows, taken before a failover, can name a master that the failover has demoted.
-            _ if self.info(&self.topology.master).is_some_and(Info::is_detached) => {
+            _ if self.info(&self.topology().master).is_some_and(Info::is_detached) => {
                 self.revert("the master is a replica of nothing, and no failover explains that");
             }
             Some(_) => self.catch_up(),
@@ -39,11 +39,11 @@ impl Controller {
 
     /// Chooses the target for a failed master, from offsets that were read after the fault.
     fn choose(&mut self) {
-        let Some(fault) = &self.fault else { return };
+        let Some(fault) = self.health().fault() else { return };
         let reason = fault.reason;
         let since = fault.since;
         let cause = fault.evidence.clone();
-        if !self.are_replicas_heard(since, self.options.answer_wait()) {
+        if !self.are_replicas_heard(since, self.options().answer_wait()) {
             return;
         }
         let candidates = self.candidates(reason);
@@ -63,7 +63,7 @@ impl Controller {
         let kept = if reason == Reason::Restarted { self.kept_by_master(best) } else { Kept::Less };
         if kept != Kept::Less {
             // Sentinel may have promoted the replica meanwhile, and would keep its data.
-            let rival = (kept == Kept::Perhaps && self.may_be_replaced).then(|| best.info.position());
+            let rival = (kept == Kept::Perhaps && self.health().may_be_replaced()).then(|| best.info.position());
             return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence, rival);
         }
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
@@ -71,9 +71,9 @@ impl Controller {
         if reason == Reason::Silent && !self.is_forced() && !witnesses.any(|observed| self.is_witness(observed)) {
             return;
         }
-        let is_too_new = reason == Reason::Unwritable && self.options.has_old_members;
+        let is_too_new = reason == Reason::Unwritable && self.options().has_old_members;
         let failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
-        if self.topology.failover.as_ref() != Some(&failover) {
+        if self.topology().failover.as_ref() != Some(&failover) {
             let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
             let mut topology = self.promoting(failover);
             topology.master.is_down = true;
@@ -84,20 +84,20 @@ impl Controller {
 
     /// Whether a client sent `SENTINEL FAILOVER` after the master had failed. That accepts the loss of data.
     pub(super) fn is_forced(&self) -> bool {
-        self.topology.failover.as_ref().map(Failover::phase) == Some(Phase::Pausing)
-            && self.stage.began_without_master
-            && self.fault.is_some()
+        self.topology().failover.as_ref().map(Failover::phase) == Some(Phase::Pausing)
+            && self.stage().began_without_master
+            && self.health().fault().is_some()
     }
 
     fn go_on_without_candidate(&mut self, reason: Reason, since: Turn, evidence: &str) {
         let obstacle = format!("no replica can replace the master: {evidence}");
-        let is_late = self.now.saturating_sub(self.stage.began) >= self.options.failover_timeout;
+        let is_late = self.now().saturating_sub(self.stage().began) >= self.options().failover_timeout;
         if reason == Reason::Restarted && self.restarted_master().is_some() {
-            let rival = self.may_be_replaced.then(Position::default);
+            let rival = self.health().may_be_replaced().then(Position::default);
             self.keep_restarted_master(since, "no replica can replace it", evidence, rival);
         } else if reason == Reason::Demoted && self.is_reverting() {
             self.restore_master();
-        } else if self.topology.failover.is_some() && (is_late || !self.topology.is_changing_roles()) {
+        } else if self.topology().failover.is_some() && (is_late || !self.topology().is_changing_roles()) {
             self.end_without_switch(&obstacle);
         }
         self.obstacle.get_or_insert(obstacle);
@@ -105,12 +105,12 @@ impl Controller {
 
     /// Whether the server has answered promptly for `down_after`. Then this member was not cut off from all servers.
     fn is_witness(&self, observed: &Observed) -> bool {
-        self.now.saturating_sub(observed.reachable_since) >= self.options.down_after
+        self.now().saturating_sub(observed.reachable_since) >= self.options().down_after
     }
 
     /// The row before a promotion. The target needs a repoint from now on, unless it becomes the master.
     pub(super) fn promoting(&self, failover: Failover) -> Topology {
-        let mut topology = self.topology.clone();
+        let mut topology = self.topology().clone();
         for replica in &mut topology.replicas {
             if failover.target.as_ref() == Some(&replica.address) {
                 replica.needs_repoint = true;
@@ -124,23 +124,23 @@ impl Controller {
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
     /// With the data of a `rival`, the replicas are held unless the master provably has theirs.
     fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str, rival: Option<Position>) {
-        let master = self.observed(&self.topology.master.address).and_then(Observed::info);
+        let master = self.observed(&self.topology().master.address).and_then(Observed::info);
         let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
         let is_misled = self.follows_outdated_server(&info);
-        if !is_misled && (self.awaits_replica() || !self.are_replicas_heard(since, self.options.down_after)) {
+        if !is_misled && (self.awaits_replica() || !self.are_replicas_heard(since, self.options().down_after)) {
             return;
         }
-        let mut topology = self.topology.clone();
+        let mut topology = self.topology().clone();
         topology.master.run_id.clone_from(&info.run_id);
         topology.master.is_down = false;
         topology.failover = None;
         topology.note_replication_id(&info);
         self.note_master_data(&mut topology, &info);
         if let Some(branch) = rival {
-            topology.doubt(&self.topology.master, branch, MasterData::Unproven);
+            topology.doubt(&self.topology().master, branch, MasterData::Unproven);
             topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
         }
-        let address = &self.topology.master.address;
+        let address = &self.topology().master.address;
         let evidence = format!("{evidence}; {address} has {} keys", info.keys);
         let mut records = vec![Record::new(format!("kept the restarted master {address}"), cause, &evidence)];
         if is_misled {
@@ -155,10 +155,10 @@ impl Controller {
 
     /// Whether the restarted master is about to replace its data by older ones, because its file names an earlier master.
     fn follows_outdated_server(&self, master: &Info) -> bool {
-        let Some(source) = self.topology.replicas.iter().find(|replica| master.follows(&replica.address)) else {
+        let Some(source) = self.topology().replicas.iter().find(|replica| master.follows(&replica.address)) else {
             return false;
         };
-        let is_heir = |info: &Info| info.is_master() && info.offset_in(&self.topology.replication_id).is_some();
+        let is_heir = |info: &Info| info.is_master() && info.offset_in(&self.topology().replication_id).is_some();
         master.has_keys() && !master.is_linked() && !self.info(source).is_some_and(is_heir)
     }
 
@@ -170,21 +170,21 @@ impl Controller {
                 None => observed.refusals == 0,
             })
         };
-        self.topology.replicas.iter().filter(|replica| replica.is_eligible()).any(is_awaited)
-            && self.observed(&self.topology.master.address).is_some_and(|master| {
-                self.now.saturating_sub(master.reachable_since.max(master.process_since)) < self.options.down_after
+        self.topology().replicas.iter().filter(|replica| replica.is_eligible()).any(is_awaited)
+            && self.observed(&self.topology().master.address).is_some_and(|master| {
+                self.now().saturating_sub(master.reachable_since.max(master.process_since)) < self.options().down_after
             })
     }
 
     pub(super) fn target(&self, failover: &Failover) -> Target<'_> {
-        let replica = failover.target.as_ref().and_then(|address| self.topology.replica(address));
+        let replica = failover.target.as_ref().and_then(|address| self.topology().replica(address));
         let Some((address, observed)) =
             replica.and_then(|replica| Some((&replica.address, self.observed(&replica.address)?)))
         else {
             return Target::Lost("the target has left the set".to_owned());
         };
-        let limit = if failover.reason() == Reason::Planned { self.options.catch_up_timeout } else { Duration::MAX };
-        if observed.death().is_some() || observed.silence(self.now) >= limit.min(self.options.down_after) {
+        let limit = if failover.reason() == Reason::Planned { self.options().catch_up_timeout } else { Duration::MAX };
+        if observed.death().is_some() || observed.silence(self.now()) >= limit.min(self.options().down_after) {
             return Target::Lost(format!("the target {address} does not answer"));
         }
         if let Some(error) = &observed.denial {
@@ -205,19 +205,19 @@ impl Controller {
     }
 
     fn promotion(&self) -> Command {
-        Command::Promote { lifts_fence: self.topology.has_fence }
+        Command::Promote { lifts_fence: self.topology().has_fence }
     }
 
     fn promote(&mut self, failover: &Failover) {
         // No client knows the target yet, and the master may have writes that the target lacks. Only a planned choice rules that out.
-        let master = self.recent_info(&self.topology.master, self.options.suspect_after());
-        let is_demoted = self.fault.is_none() && master.is_some_and(Info::is_detached);
+        let master = self.recent_info(&self.topology().master, self.options().suspect_after());
+        let is_demoted = self.health().fault().is_none() && master.is_some_and(Info::is_detached);
         let takes_writes = self.healthy_master().is_some_and(|info| info.write_error.is_none());
         if takes_writes || (is_demoted && failover.reason() != Reason::Planned) {
             return self.revert("the master answers again");
         }
         // The same holds for a master that has restarted with its data: clients write to it already.
-        let has_restarted = self.fault.as_ref().is_some_and(|fault| fault.reason == Reason::Restarted);
+        let has_restarted = self.health().fault().is_some_and(|fault| fault.reason == Reason::Restarted);
         // A choice that knew of the restart was forced by a command.
         if has_restarted && failover.reason() != Reason::Restarted && self.awaits_load(Reason::Restarted) {
             return self.choose();
@@ -226,8 +226,9 @@ impl Controller {
         if has_restarted && self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data) {
             return self.choose();
         }
-        let master = self.topology.master.address.clone();
-        let is_master_heard = self.fault.is_some() || self.is_heard(&master, 0, self.options.answer_wait());
+        let master = self.topology().master.address.clone();
+        let is_master_heard =
+            self.health().fault().is_some() || self.is_heard(&master, 0, self.options().answer_wait());
         match self.target(failover) {
             Target::Intact(address, info) if info.is_master() && self.done(address, &self.promotion()).is_some() => {
                 let (topology, record) = self.switched(failover, address, info);
@@ -246,21 +247,9 @@ impl Controller {
         }
     }
 
-    /// Whether a master that refuses connections was asked again after this turn, or has had its time since `at`. Asks it if not.
-    /// A restart takes about as long as a failover, and clients write to the restarted master until the switch.
-    fn is_master_checked(&mut self, turn: Turn, at: Duration) -> bool {
-        let Some(master) = self.servers.get_mut(&self.topology.master.address) else { return true };
-        let is_checked =
-            master.refusals == 0 || master.last_asked > turn || self.now >= at + self.options.answer_wait();
-        if !is_checked && master.is_idle() {
-            master.poll_by(self.now);
-        }
-        is_checked
-    }
-
     /// The row that names the promoted target to clients.
     fn switched(&self, failover: &Failover, address: &Address, info: &Info) -> (Topology, Record) {
-        let mut topology = self.topology.clone();
+        let mut topology = self.topology().clone();
         topology.master.has_late_clients = true;
         topology.switch_to(address);
         topology.note_replication_id(info);
@@ -268,14 +257,14 @@ impl Controller {
         topology.last_reason = Some(failover.reason);
         self.note_master_data(&mut topology, info);
         topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
-        let action = format!("switched the master from {} to {address}", self.topology.master.address);
+        let action = format!("switched the master from {} to {address}", self.topology().master.address);
         let evidence = format!("{address} reports the role master at offset {}; epoch {}", info.offset, topology.epoch);
         (topology, Record::new(action, failover.reason().cause(), &evidence))
     }
 
     /// Gives up a failover that may have changed a role.
     pub(super) fn revert(&mut self, cause: &str) {
-        let mut topology = self.topology.clone();
+        let mut topology = self.topology().clone();
         topology.failover.get_or_insert_default().set_phase(Phase::Reverting);
         let action = format!("restores {} as the master", topology.master.address);
         self.commit(topology, vec![Record::new(action, cause, "")]);
@@ -283,16 +272,16 @@ impl Controller {
 
     /// Promotes the master even if it reports that role: an earlier leader's demotion may still be on its way.
     fn restore_master(&mut self) {
-        if self.stage.abort.is_some() {
+        if self.stage().abort.is_some() {
             return self.abort();
         }
-        let master = self.topology.master.address.clone();
+        let master = self.topology().master.address.clone();
         let promotion = Command::Promote { lifts_fence: false };
         match (self.done(&master, &promotion).map(|done| done.error.clone()), self.healthy_master()) {
             (Some(None), Some(_)) => self.end_without_switch("the old master has its role again"),
             // A server that rejects the promotion rejects the demotion too.
             (Some(Some(error)), Some(_)) => {
-                self.stage.abort = Some(format!("{master} rejects changes of its role: {error}"));
+                self.begin_abort(format!("{master} rejects changes of its role: {error}"));
                 self.abort();
             }
             _ => self.send(&master, promotion),
@@ -301,28 +290,28 @@ impl Controller {
 
     /// Ends a failover that has changed no role, for the cause in the stage. The pause ends first, if the master can be reached.
     pub(super) fn abort(&mut self) {
-        let master = self.topology.master.address.clone();
-        if self.info(&self.topology.master).is_some() && self.done(&master, &Command::Unpause).is_none() {
+        let master = self.topology().master.address.clone();
+        if self.info(&self.topology().master).is_some() && self.done(&master, &Command::Unpause).is_none() {
             self.send(&master, Command::Unpause);
-        } else if let Some(cause) = self.stage.abort.clone() {
+        } else if let Some(cause) = self.stage().abort.clone() {
             self.end_without_switch(&cause);
         }
     }
 
     fn end_without_switch(&mut self, cause: &str) {
-        let mut topology = self.topology.clone();
+        let mut topology = self.topology().clone();
         topology.failover = None;
         if let Some(info) = self.healthy_master() {
             topology.master.is_down = false;
             topology.note_replication_id(info);
             let is_planned =
-                self.topology.failover.as_ref().is_some_and(|failover| failover.reason() == Reason::Planned);
-            if is_planned && self.topology.is_reinstating() {
+                self.topology().failover.as_ref().is_some_and(|failover| failover.reason() == Reason::Planned);
+            if is_planned && self.topology().is_reinstating() {
                 topology.end_provisional();
             }
         }
         let evidence = format!("{} stays the master", topology.master.address);
-        let action = if self.topology.is_reinstating() { "ended the failover" } else { "aborted the failover" };
+        let action = if self.topology().is_reinstating() { "ended the failover" } else { "aborted the failover" };
         self.commit(topology, vec![Record::new(action.to_owned(), cause, &evidence)]);
     }
 }

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use super::candidates::{Candidate, History};
-use super::observed::{Observed, Sample};
 use super::{AofSize, Controller, Info, Position, Reason, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
@@ -49,7 +48,7 @@ pub(super) struct Progress {
 
 impl Progress {
     /// `reached` is `None` for a replica without a link.
-    fn note(&mut self, reached: Option<u64>, master_offset: u64, now: Duration) {
+    pub(super) fn note(&mut self, reached: Option<u64>, master_offset: u64, now: Duration) {
         let (goal, since) = *self.goal.get_or_insert((master_offset, now));
         let is_late = now >= since + LAG_LIMIT;
         if let Some(offset) = reached.filter(|offset| *offset >= goal) {
@@ -62,32 +61,6 @@ impl Progress {
 }
 
 impl Controller {
-    /// Keeps the master's last answer beyond its restart, and compares the replicas with it.
-    pub(super) fn note_lag(&mut self) {
-        let master = &self.topology.master;
-        if let Some(sample) = self.observed(&master.address).and_then(|observed| observed.sample.as_ref())
-            && sample.info.run_id == master.run_id
-            && self.master_sample().is_none_or(|known| known.asked != sample.asked)
-        {
-            self.master_sample = Some(sample.clone());
-        }
-        let master_offset = self.healthy_master().map(|info| info.offset);
-        for replica in &self.topology.replicas {
-            let info = self.recent_info(replica, self.options.answer_wait());
-            let reached = info.filter(|info| self.is_replicating(info)).map(Info::applied_offset);
-            let Some(Observed { progress, .. }) = self.servers.get_mut(&replica.address) else { continue };
-            match master_offset {
-                Some(offset) => progress.note(reached, offset, self.now),
-                None => progress.goal = None,
-            }
-        }
-    }
-
-    /// The last answer of the process that the row names as the master.
-    pub(super) fn master_sample(&self) -> Option<&Sample> {
-        self.master_sample.as_ref().filter(|sample| sample.info.run_id == self.topology.master.run_id)
-    }
-
     /// Whether the master still ran after the replica had lost its link. The master's own death ends all links too.
     pub(super) fn has_master_outlived_link(&self, replica: &Server) -> bool {
         let (Some(master), Some(observed)) = (self.master_sample(), self.observed(&replica.address)) else {
@@ -95,7 +68,7 @@ impl Controller {
         };
         // The master may list the replica by an address that the row does not have.
         let mut listed = master.info.replicas.iter().map(|listed| &listed.address);
-        let is_listed = listed.any(|address| *address == replica.address || !self.topology.contains(address));
+        let is_listed = listed.any(|address| *address == replica.address || !self.topology().contains(address));
         observed.unlinked_since.is_some_and(|turn| turn <= master.asked)
             || (!is_listed && observed.linked_in <= master.asked)
     }
@@ -103,7 +76,7 @@ impl Controller {
     /// The evidence that the candidate lacks more than the writes that were on their way when the master failed.
     pub(super) fn gap(&self, candidate: &Candidate<'_>) -> Option<String> {
         let address = candidate.address;
-        let replica = self.topology.replica(candidate.address)?;
+        let replica = self.topology().replica(candidate.address)?;
         let offset = self.master_sample().map(|sample| sample.info.offset);
         let missing_bytes = offset.unwrap_or(0).saturating_sub(candidate.info.applied_offset());
         if self.successor() == Some(address) {
@@ -121,14 +94,15 @@ impl Controller {
 
     /// Whether the candidate counts as behind. No poll can rule that out: the link may have closed after the last one.
     fn is_behind(&self, candidate: &Candidate<'_>) -> bool {
-        self.gap(candidate).is_some() || (!self.options.fast_failover && self.successor() != Some(candidate.address))
+        self.gap(candidate).is_some() || (!self.options().fast_failover && self.successor() != Some(candidate.address))
     }
 
     /// Whether the master still has time to return with the writes that the candidate lacks.
     pub(super) fn awaits_master(&self, reason: Reason, candidate: &Candidate<'_>) -> bool {
         // After a power cut, the master may only be the last server that starts.
         let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
-        let is_new = started.is_some_and(|one| self.now.saturating_sub(one.process_since) < self.options.down_after);
+        let is_new =
+            started.is_some_and(|one| self.now().saturating_sub(one.process_since) < self.options().down_after);
         self.is_behind(candidate)
             && match reason {
                 Reason::Refused | Reason::Silent => is_new || !self.is_master_overdue(),
@@ -145,7 +119,7 @@ impl Controller {
 
     /// The last answer from the master's address, unless it comes from a server of another set.
     pub(super) fn restarted_master(&self) -> Option<&Info> {
-        let sample = self.observed(&self.topology.master.address)?.sample.as_ref()?;
+        let sample = self.observed(&self.topology().master.address)?.sample.as_ref()?;
         (!sample.is_foreign).then_some(&sample.info)
     }
 

@@ -31,14 +31,14 @@ struct Draft {
 impl Controller {
     /// Addresses outside the row that are polled, since they may join it.
     pub(super) fn newcomers(&self) -> BTreeSet<Address> {
-        let listed = self.listed_replicas().filter(|(address, _)| !self.topology.contains(address));
-        let addresses = listed.map(|(address, _)| address).take(self.options.replicas_max);
+        let listed = self.listed_replicas().filter(|(address, _)| !self.topology().contains(address));
+        let addresses = listed.map(|(address, _)| address).take(self.options().replicas_max);
         addresses.chain(self.announced_newcomer()).filter(|address| address.port != 0).cloned().collect()
     }
 
     /// The replicas in the master's last answer, and whether each is online. The list still counts after the master's death.
-    fn listed_replicas(&self) -> impl Iterator<Item = (&Address, bool)> {
-        let master = &self.topology.master;
+    pub(super) fn listed_replicas(&self) -> impl Iterator<Item = (&Address, bool)> {
+        let master = &self.topology().master;
         let info = self.observed(&master.address).and_then(|observed| observed.sample.as_ref()).map(|last| &last.info);
         let info = info.filter(|info| info.run_id == master.run_id && info.is_master());
         info.into_iter().flat_map(|info| &info.replicas).map(|listed| (&listed.address, listed.is_online))
@@ -47,12 +47,12 @@ impl Controller {
     /// Commits the observations that differ from the row.
     pub(super) fn update_servers(&mut self) {
         self.note_links();
-        let fault = self.fault.as_ref().map(|fault| fault.since);
-        let is_confirmed = fault.is_some_and(|since| self.are_replicas_heard(since, self.options.answer_wait()));
-        let mut draft = Draft { topology: self.topology.clone(), records: Vec::new() };
+        let fault = self.health().fault().map(|fault| fault.since);
+        let is_confirmed = fault.is_some_and(|since| self.are_replicas_heard(since, self.options().answer_wait()));
+        let mut draft = Draft { topology: self.topology().clone(), records: Vec::new() };
         self.update_master(is_confirmed, &mut draft);
         draft.topology.replicas.clear();
-        for replica in &self.topology.replicas {
+        for replica in &self.topology().replicas {
             let updated = self.updated_replica(replica, &mut draft);
             draft.topology.replicas.extend(updated);
         }
@@ -62,13 +62,13 @@ impl Controller {
         // The flag is committed before the first command, and ends after the last server has dropped the setting.
         let is_lifted = |server| self.info(server).is_some_and(|info| !info.is_fenced);
         draft.topology.has_fence =
-            self.options.fence || (self.topology.has_fence && !self.topology.servers().all(is_lifted));
+            self.options().fence || (self.topology().has_fence && !self.topology().servers().all(is_lifted));
         self.note_outside_replicas(&mut draft.topology);
         self.note_rewrites(&mut draft);
-        if self.options.has_old_members {
+        if self.options().has_old_members {
             draft.topology.drop_health();
         }
-        if draft.topology != self.topology {
+        if draft.topology != *self.topology() {
             self.commit(draft.topology, draft.records);
         }
     }
@@ -76,7 +76,7 @@ impl Controller {
     /// Remembers the listed replicas that have had their chance to join. The oldest make room.
     fn note_outside_replicas(&self, topology: &mut Topology) {
         let was_tried = |observed: &Observed| {
-            observed.connection.is_none() && observed.silence(self.now) >= self.options.answer_wait()
+            observed.connection.is_none() && observed.silence(self.now()) >= self.options().answer_wait()
                 || observed.denial.is_some()
         };
         let listed = self.newcomers();
@@ -84,7 +84,7 @@ impl Controller {
         let new = listed.iter().filter(|address| !topology.outside_replicas.contains(address));
         outside.extend(new.filter(|address| self.observed(address).is_some_and(was_tried)).cloned());
         outside.retain(|address| !topology.contains(address));
-        while outside.len() > self.options.replicas_max {
+        while outside.len() > self.options().replicas_max {
             outside.remove(outside.iter().position(|address| !listed.contains(address)).unwrap_or(outside.len() - 1));
         }
         topology.outside_replicas = outside;
@@ -110,22 +110,11 @@ impl Controller {
             self.info(replica).is_some_and(Info::is_master)
                 && done.is_some_and(|done| done.command == Command::Hold && done.error.is_some())
         };
-        self.topology.replicas.iter().find(is_second).map(|replica| &replica.address)
-    }
-
-    fn note_links(&mut self) {
-        let is_linked = |replica: &&Server| {
-            self.recent_info(replica, self.options.answer_wait()).is_some_and(|info| self.is_replicating(info))
-                || self.listed_replicas().any(|listed| listed == (&replica.address, true))
-        };
-        let linked: Vec<&Address> = self.topology.replicas.iter().filter(is_linked).map(|one| &one.address).collect();
-        for (_, observed) in self.servers.iter_mut().filter(|(address, _)| linked.contains(address)) {
-            observed.linked_at = self.now;
-        }
+        self.topology().replicas.iter().find(is_second).map(|replica| &replica.address)
     }
 
     fn update_master(&self, is_confirmed: bool, Draft { topology, records }: &mut Draft) {
-        let Some(observed) = self.observed(&self.topology.master.address) else { return };
+        let Some(observed) = self.observed(&self.topology().master.address) else { return };
         if let Some(info) = observed.info() {
             let may_change = topology.master.run_id.is_empty() || topology.mode() == Mode::Following;
             if may_change && !observed.is_foreign() {
@@ -138,11 +127,11 @@ impl Controller {
         }
         let master = &mut topology.master;
         let has_answered = observed.info().is_some_and(|info| info.write_error.is_none()) || observed.denial.is_some();
-        let is_alive = observed.silent_since.map_or(has_answered, |since| self.progress_at > Some(since));
+        let is_alive = observed.silent_since.map_or(has_answered, |since| self.health().progress_at() > Some(since));
         // A restarted master serves until a replica replaces it, unless it is a stranger or loads its data.
         let is_loading = observed.info().is_some_and(|info| info.is_loading);
         let is_outage = |reason| reason != Reason::Restarted || observed.is_foreign() || is_loading;
-        match &self.fault {
+        match self.health().fault() {
             Some(fault) if is_confirmed && !master.is_down && is_outage(fault.reason) => {
                 master.is_down = true;
                 let action = format!("marked the master {} as down", master.address);
@@ -161,23 +150,23 @@ impl Controller {
         let address = &replica.address;
         let mut next = replica.clone();
         let Some(observed) = self.observed(address) else { return Some(next) };
-        let silence = observed.silence(self.now);
+        let silence = observed.silence(self.now());
         let mut note = |verb: &str, cause: &str| {
             draft.records.push(Record::routine(format!("{verb} the replica {address}"), cause));
         };
-        if observed.death().is_some() || silence >= self.options.down_after {
-            if silence >= self.options.forget_after && replica.held.is_none() && self.healthy_master().is_some() {
+        if observed.death().is_some() || silence >= self.options().down_after {
+            if silence >= self.options().forget_after && replica.held.is_none() && self.healthy_master().is_some() {
                 note("forgot", &format!("it did not answer for {} seconds", silence.as_secs()));
                 return None;
             }
             next.is_down = true;
         } else if let Some(info) = observed.info().filter(|info| info.run_id != replica.run_id) {
-            if self.topology.servers().chain(draft.topology.servers()).any(|other| other.run_id == info.run_id) {
+            if self.topology().servers().chain(draft.topology.servers()).any(|other| other.run_id == info.run_id) {
                 note("forgot", "the set has its process under another address");
                 return None;
             }
             let owner = self.owner(replica, observed, info);
-            let age = self.now.saturating_sub(observed.process_since);
+            let age = self.now().saturating_sub(observed.process_since);
             if observed.is_foreign() || (owner == Owner::Other && age >= STRANGER_FOR) {
                 note("forgot", "a server of another set has its address");
                 return None;
@@ -189,14 +178,14 @@ impl Controller {
                 // A former master must refuse writes. With unknown replicas it may be a stranger, so it keeps its data.
                 if info.is_master() && !info.replicas.is_empty() && !self.has_sign_of_set(replica, info) {
                     let branch =
-                        Position { replication_id: self.topology.replication_id.clone(), ..Position::default() };
+                        Position { replication_id: self.topology().replication_id.clone(), ..Position::default() };
                     draft.topology.doubt(replica, branch, MasterData::Intact);
                 }
             } else {
                 next.is_down = true;
             }
         } else if let Some(info) = observed.info() {
-            let is_lasting = replica.is_down || observed.lasting_write_error(self.options.down_after).is_some();
+            let is_lasting = replica.is_down || observed.lasting_write_error(self.options().down_after).is_some();
             next.is_down = info.write_error.is_some() && is_lasting;
         }
         if next.is_down != replica.is_down {
@@ -212,9 +201,9 @@ impl Controller {
     }
 
     fn update_hold(&self, replica: &mut Server, records: &mut Vec<Record>) {
-        let master = self.healthy_master().filter(|_| !self.topology.is_changing_roles());
+        let master = self.healthy_master().filter(|_| !self.topology().is_changing_roles());
         // The row may get a new process with this change. Its data count from the next one on.
-        let known = self.topology.replica(&replica.address).and_then(|known| self.info(known));
+        let known = self.topology().replica(&replica.address).and_then(|known| self.info(known));
         let Some((info, master)) = known.filter(|info| !info.is_loading).zip(master) else { return };
         if self.may_copy(replica, info, master) {
             replica.held = None;
@@ -226,13 +215,13 @@ impl Controller {
     }
 
     fn update_flags(&self, replica: &mut Server, observed: &Observed) {
-        let info = self.recent_info(replica, self.options.answer_wait());
+        let info = self.recent_info(replica, self.options().answer_wait());
         let upstream = info.and_then(|info| info.upstream.as_ref());
         if let Some(upstream) = upstream {
             replica.priority = Some(upstream.priority);
             replica.is_hidden = upstream.is_hidden;
         }
-        if self.healthy_master().is_none() || self.topology.is_changing_roles() {
+        if self.healthy_master().is_none() || self.topology().is_changing_roles() {
             return;
         }
         replica.has_late_clients = self.has_late_clients(replica);
@@ -253,12 +242,12 @@ impl Controller {
             Some(Link::DownFor(time)) if !replica.needs_repoint => time,
             _ => Duration::ZERO,
         };
-        replica.is_stale |= reported.max(self.now.saturating_sub(observed.linked_at)) > self.options.stale_after();
+        replica.is_stale |= reported.max(self.now().saturating_sub(observed.linked_at)) > self.options().stale_after();
     }
 
     /// Whether the history, the master or a replica of a new process shows that it belongs to the set.
     fn has_sign_of_set(&self, replica: &Server, info: &Info) -> bool {
-        let topology = &self.topology;
+        let topology = self.topology();
         let has_history =
             [&info.replication_id, &info.previous_replication_id].into_iter().any(|id| topology.has_replication_id(id));
         let is_known = |address| topology.contains(address) || topology.outside_replicas.contains(address);
@@ -273,7 +262,8 @@ impl Controller {
         let is_former_master = (replica.was_master || replica.is_former_master) && info.is_master();
         let has_other_replicas = !info.replicas.is_empty() && !is_former_master;
         // Clients still write to a master that restarts during its failover, so it must not wait.
-        let is_recent = self.topology.provisional.is_some() || observed.process_since <= self.stage.began + CLAIM_WAIT;
+        let is_recent =
+            self.topology().provisional.is_some() || observed.process_since <= self.stage().began + CLAIM_WAIT;
         let is_restart = !info.has_keys() || is_recent;
         if self.has_sign_of_set(replica, info) {
             Owner::ThisSet
@@ -295,7 +285,7 @@ impl Controller {
         if info.run_id == topology.master.run_id || !(is_replica || self.announced_newcomer() == Some(&address)) {
             return;
         }
-        let is_full = topology.replicas.len() >= self.options.replicas_max;
+        let is_full = topology.replicas.len() >= self.options().replicas_max;
         let twin = topology.replicas.iter().position(|replica| replica.run_id == info.run_id);
         if twin.is_some() || is_full {
             let is_dispensable = |replica: &Server| replica.is_down && replica.held.is_none();

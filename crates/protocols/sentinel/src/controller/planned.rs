@@ -12,32 +12,32 @@ const ANSWERS_BEFORE_TIMEOUT: u32 = 10;
 impl Controller {
     /// The pause covers both phases that wait for the target.
     pub(super) fn pause(&self) -> Command {
-        Command::Pause(self.options.catch_up_timeout.saturating_mul(2))
+        Command::Pause(self.options().catch_up_timeout.saturating_mul(2))
     }
 
     fn is_overdue(&self) -> bool {
-        self.now.saturating_sub(self.stage.began) >= self.options.catch_up_timeout
-            && self.stage.master_answers >= ANSWERS_BEFORE_TIMEOUT
+        self.now().saturating_sub(self.stage().began) >= self.options().catch_up_timeout
+            && self.stage().master_answers >= ANSWERS_BEFORE_TIMEOUT
     }
 
     /// [`Phase::Pausing`]. If the master rejects the pause, the failover goes on: clients then get `READONLY` for a moment.
     pub(super) fn catch_up(&mut self) {
-        if self.stage.abort.is_none() && self.is_overdue() {
-            let time = self.options.catch_up_timeout;
+        if self.stage().abort.is_none() && self.is_overdue() {
+            let time = self.options().catch_up_timeout;
             let evidence = self.candidates(Reason::Planned).evidence();
-            self.stage.abort = Some(format!("no replica reached the master's offset within {time:?}: {evidence}"));
+            self.begin_abort(format!("no replica reached the master's offset within {time:?}: {evidence}"));
         }
-        let limit = self.options.failover_timeout.max(self.options.catch_up_timeout);
-        if self.stage.abort.is_none() && self.now.saturating_sub(self.stage.began) >= limit {
-            self.stage.abort = Some("the master did not answer the leader within failover-timeout".to_owned());
+        let limit = self.options().failover_timeout.max(self.options().catch_up_timeout);
+        if self.stage().abort.is_none() && self.now().saturating_sub(self.stage().began) >= limit {
+            self.begin_abort("the master did not answer the leader within failover-timeout".to_owned());
         }
-        if self.stage.abort.is_some() {
+        if self.stage().abort.is_some() {
             return self.abort();
         }
-        let master = self.topology.master.address.clone();
+        let master = self.topology().master.address.clone();
         let pause = self.done(&master, &self.pause()).map(|done| (done.offset, done.error.clone()));
         // Writes must not wait for a slow replica that is not chosen.
-        if pause.is_none() && !self.are_replicas_heard(self.stage.turn, self.options.answer_wait()) {
+        if pause.is_none() && !self.are_replicas_heard(self.stage().turn, self.options().answer_wait()) {
             return;
         }
         let candidates = self.candidates(Reason::Planned);
@@ -47,7 +47,7 @@ impl Controller {
             let pause = error.map_or("paused writes".to_owned(), |error| format!("rejected the pause ({error})"));
             let evidence = format!("{master} {pause} at offset {offset}; {}", candidates.evidence());
             let action = format!("chose {} as the next master", best.address);
-            let mut topology = self.topology.clone();
+            let mut topology = self.topology().clone();
             topology.failover = Some(best.failover(Reason::Planned, Phase::Demoting));
             self.commit(topology, vec![Record::new(action, Reason::Planned.cause(), &evidence)]);
         }
@@ -55,11 +55,11 @@ impl Controller {
 
     /// [`Phase::Demoting`].
     pub(super) fn demote(&mut self, failover: &Failover) {
-        let master = self.topology.master.address.clone();
+        let master = self.topology().master.address.clone();
         let (address, target) = match self.target(failover) {
             Target::Lost(cause) => return self.revert(&cause),
             _ if self.is_overdue() => {
-                let time = self.options.catch_up_timeout;
+                let time = self.options().catch_up_timeout;
                 return self.revert(&format!("the target did not reach the master's final offset within {time:?}"));
             }
             Target::Unknown => return,
@@ -69,7 +69,7 @@ impl Controller {
         if let Some(error) = &done.error {
             return self.revert(&format!("{master} rejects its demotion: {error}"));
         }
-        let Some(info) = self.info(&self.topology.master) else { return };
+        let Some(info) = self.info(&self.topology().master) else { return };
         if !info.is_detached() {
             self.revert(&format!("another client changed the role of {master}"));
         } else if info.upstream.as_ref().is_some_and(|upstream| upstream.is_writable) {

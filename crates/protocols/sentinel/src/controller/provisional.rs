@@ -39,13 +39,13 @@ impl Controller {
     pub(super) fn begin_provisional(&self, topology: &mut Topology, reason: Reason, target: &Candidate<'_>) {
         // If Sentinel has found no replica, its next attempt comes only after twice `failover-timeout`.
         let may_be_passed_over =
-            target.has_restarted || target.link_down + SENTINEL_DELAY >= self.options.stale_after();
+            target.has_restarted || target.link_down + SENTINEL_DELAY >= self.options().stale_after();
         // The target may be the server whose data `SENTINEL KEEP` has rejected.
         let has_never_copied = target.history != History::Current
-            && self.topology.replica(target.address).is_some_and(|replica| replica.needs_repoint);
+            && self.topology().replica(target.address).is_some_and(|replica| replica.needs_repoint);
         let has_no_deadline =
             reason == Reason::Restarted || may_be_passed_over || has_never_copied || self.has_rival(target.info);
-        let term = topology.provisional.as_ref().map_or(self.term, |earlier| earlier.term);
+        let term = topology.provisional.as_ref().map_or(self.term(), |earlier| earlier.term);
         let term = if has_no_deadline { 0 } else { term };
         if topology.awaited_former().is_some() {
             // Clients may have filled another file up to the same size.
@@ -77,7 +77,7 @@ impl Controller {
 
     /// Whether a replica has data of another history. Sentinel compares only the offsets, and might choose that one.
     fn has_rival(&self, target: &Info) -> bool {
-        let others = self.topology.replicas.iter().filter_map(|replica| self.info(replica));
+        let others = self.topology().replicas.iter().filter_map(|replica| self.info(replica));
         let mut others = others.filter(|other| other.has_keys() && other.replication_id != target.replication_id);
         others.any(|other| !other.ends_within(|id, offset| target.reaches(id, offset)))
     }
@@ -87,11 +87,11 @@ impl Controller {
         let Topology { provisional: Some(provisional), master, .. } = topology else { return };
         let Position { replication_id, offset, .. } = &provisional.branch;
         // Each later replication ID of an intact master begins behind the branch.
-        let ids = self.topology.ancestors.iter().map(|ancestor| &ancestor.replication_id);
-        let mut later_ids = ids.chain([&self.topology.replication_id]).skip_while(|id| *id != replication_id).skip(1);
+        let ids = self.topology().ancestors.iter().map(|ancestor| &ancestor.replication_id);
+        let mut later_ids = ids.chain([&self.topology().replication_id]).skip_while(|id| *id != replication_id).skip(1);
         let is_heir = provisional.master_data() == MasterData::Intact && later_ids.any(|id| info.reaches(id, 0));
         let is_back = provisional.may_return && provisional.former == master.address;
-        let is_restart = master.address == self.topology.master.address;
+        let is_restart = master.address == self.topology().master.address;
         // A rewrite may have shrunk the file since the branch.
         let last_size = self.master_sample().filter(|_| is_restart).and_then(|sample| AofSize::of(&sample.info));
         let kept = kept(info, &provisional.branch, last_size.or(master.aof_size));
@@ -117,10 +117,10 @@ impl Controller {
         if !self.is_master_polled_since_return() {
             return;
         }
-        let Some(provisional) = self.topology.provisional.as_ref().filter(|_| self.is_in_charge()) else { return };
-        let Some(master) = self.healthy_master().filter(|_| self.topology.failover.is_none()) else { return };
-        let former = self.topology.awaited_former();
-        let mut topology = self.topology.clone();
+        let Some(provisional) = self.topology().provisional.as_ref().filter(|_| self.is_in_charge()) else { return };
+        let Some(master) = self.healthy_master().filter(|_| self.topology().failover.is_none()) else { return };
+        let former = self.topology().awaited_former();
+        let mut topology = self.topology().clone();
         let mut records = Vec::new();
         let returned = former.and_then(|former| Some((former, self.info(former)?)));
         if let Some((former, info)) = returned
@@ -140,22 +140,22 @@ impl Controller {
                 next.term = 0;
             }
             // A held server had its chance above. A later restart of the master must not roll the set back.
-            next.may_return &= self.former_silence() < self.options.down_after
+            next.may_return &= self.former_silence() < self.options().down_after
                 && returned.is_none_or(|(former, _)| former.held.is_none());
         }
-        if topology != self.topology {
+        if topology != *self.topology() {
             self.commit(topology, records);
         }
     }
 
     /// Whether the master's last answer is newer than that of a former master which may get its role back. Asks the master if not.
     fn is_master_polled_since_return(&mut self) -> bool {
-        let may_return = self.topology.provisional.as_ref().is_some_and(|provisional| provisional.may_return);
-        let former = self.topology.awaited_former().filter(|former| may_return && self.info(former).is_some());
+        let may_return = self.topology().provisional.as_ref().is_some_and(|provisional| provisional.may_return);
+        let former = self.topology().awaited_former().filter(|former| may_return && self.info(former).is_some());
         let Some(asked) = former.and_then(|former| Some(self.observed(&former.address)?.sample.as_ref()?.asked)) else {
             return true;
         };
-        self.is_heard(&self.topology.master.address.clone(), asked, Duration::MAX)
+        self.is_heard(&self.topology().master.address.clone(), asked, Duration::MAX)
     }
 
     fn cause_of_return(
@@ -178,13 +178,13 @@ impl Controller {
         } else if provisional.master_data() == MasterData::Lost {
             Some("the new master lost its data before the former one had copied it")
         } else {
-            let is_unwritten = kept == Kept::All && provisional.ends_at_branch(&self.topology.master, master);
+            let is_unwritten = kept == Kept::All && provisional.ends_at_branch(&self.topology().master, master);
             is_unwritten.then_some("the former master returned in time, and the new one has taken no write")
         }
     }
 
     fn cause_of_end(&self, provisional: &Provisional) -> Option<&'static str> {
-        let Topology { master, replicas, .. } = &self.topology;
+        let Topology { master, replicas, .. } = self.topology();
         // Any replica may have the writes of a master that has lost its data or its role.
         let needs_all = provisional.master_data() != MasterData::Intact || provisional.former == master.address;
         let is_awaited = |replica: &Server| {
@@ -194,19 +194,19 @@ impl Controller {
         if !replicas.iter().any(is_awaited) {
             Some("no server has data of its own")
         } else {
-            let has_lapsed = provisional.term == self.term
-                && self.former_silence() >= self.options.down_after.saturating_add(SENTINEL_DELAY);
+            let has_lapsed = provisional.term == self.term()
+                && self.former_silence() >= self.options().down_after.saturating_add(SENTINEL_DELAY);
             has_lapsed.then_some("the former master stayed away for down-after-milliseconds")
         }
     }
 
     fn former_silence(&self) -> Duration {
-        self.topology.awaited_former().map_or(Duration::ZERO, |former| self.silence(&former.address))
+        self.topology().awaited_former().map_or(Duration::ZERO, |former| self.silence(&former.address))
     }
 
     /// The data of a replica and of the master, in words.
     pub(super) fn compare(&self, replica: &Server, info: &Info, master: &Info) -> String {
-        let master_address = &self.topology.master.address;
+        let master_address = &self.topology().master.address;
         format!("{} had {}, and the master {master_address} had {}", replica.address, data(info), data(master))
     }
 }

@@ -4,8 +4,7 @@
 
 use std::time::Duration;
 
-use super::observed::Observed;
-use super::{Action, Address, Controller};
+use super::Options;
 
 /// The other members' view of the master, since its last answer.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +14,7 @@ pub(super) struct Quorum {
     /// The last question, if a majority agreed, and the names of the members.
     agreement: Option<(Question, String)>,
     /// The names of the members, if no majority agreed.
-    pub(super) disagreement: Option<String>,
+    disagreement: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,43 +39,41 @@ impl Quorum {
     pub(super) fn refusal(&self) -> Option<&str> {
         self.agreement.as_ref().filter(|(question, _)| question.is_refused).map(|(_, members)| members.as_str())
     }
-}
 
-impl Controller {
-    pub(super) fn ask_members(&mut self) {
-        let master = &self.topology.master.address;
-        let silence = self.silence(master);
-        let is_dead = self.observed(master).and_then(Observed::death).is_some();
-        let is_suspected = is_dead || silence >= self.options.interval();
-        if is_suspected && self.quorum.question.is_none() && self.now >= self.quorum.next_at {
+    pub(super) fn disagreement(&self) -> Option<&str> {
+        self.disagreement.as_deref()
+    }
+
+    /// Begins a question if one is due, and returns whether it is about a refused connection.
+    pub(super) fn ask(&mut self, is_dead: bool, silence: Duration, now: Duration, options: &Options) -> Option<bool> {
+        let is_suspected = is_dead || silence >= options.interval();
+        if is_suspected && self.question.is_none() && now >= self.next_at {
             // A firewall may hide the refusal from other members. After `down_after`, their silence is enough.
-            let is_refused = is_dead && (silence < self.options.down_after || self.quorum.refusal().is_some());
-            self.quorum.question = Some(Question { is_refused, is_obsolete: false });
-            self.actions.push(Action::Confirm { server: master.clone(), is_refused });
+            let is_refused = is_dead && (silence < options.down_after || self.refusal().is_some());
+            self.question = Some(Question { is_refused, is_obsolete: false });
+            return Some(is_refused);
         }
+        None
     }
 
-    pub(super) fn take_testimony(&mut self, is_confirmed: bool, is_disputed: bool, members: String) {
-        let Some(question) = self.quorum.question.take().filter(|question| !question.is_obsolete) else { return };
+    /// Takes the reply of the members. Returns whether it answers a current question about a silence, without a majority.
+    pub(super) fn take_testimony(
+        &mut self,
+        is_confirmed: bool,
+        members: String,
+        now: Duration,
+        options: &Options,
+    ) -> bool {
+        let Some(question) = self.question.take().filter(|question| !question.is_obsolete) else { return false };
         let is_urgent = question.is_refused && !is_confirmed;
-        self.quorum.next_at = self.now + if is_urgent { self.options.fast_interval() } else { self.options.interval() };
+        self.next_at = now + if is_urgent { options.fast_interval() } else { options.interval() };
         if is_confirmed {
-            self.quorum.agreement = Some((question, members));
-            self.quorum.disagreement = None;
+            self.agreement = Some((question, members));
+            self.disagreement = None;
         } else {
-            self.quorum.agreement = None;
-            self.quorum.disagreement = Some(members);
-            if is_disputed && !question.is_refused {
-                self.progress_at = Some(self.now);
-            }
+            self.agreement = None;
+            self.disagreement = Some(members);
         }
-    }
-
-    /// The silent servers for which another member should lead, if it reaches them. A former master may still take writes.
-    pub(crate) fn unreached(&self) -> Vec<Address> {
-        let is_silent = |address| self.silence(address) >= self.options.interval();
-        let needs_all = self.fault.is_some() || is_silent(&self.topology.master.address);
-        let needed = self.topology.servers().filter(|server| self.is_in_charge() && (needs_all || server.was_master));
-        needed.filter(|server| is_silent(&server.address)).map(|server| server.address.clone()).collect()
+        !is_confirmed && !question.is_refused
     }
 }

@@ -13,44 +13,30 @@ use super::{Address, Command, Controller, Server};
 const REPEAT_AFTER: Duration = Duration::from_secs(12);
 
 impl Controller {
-    /// Ends the test when the master shows a sign of life. A new link is one.
-    pub(super) fn note_new_links(&mut self) {
-        let has_passed = |replica: &Server| {
-            matches!(self.link_test(replica), LinkTest::Closed(_)) && self.is_linked_to_master(replica)
-        };
-        if self.topology.replicas.iter().any(has_passed) {
-            self.progress_at = Some(self.now);
-            self.is_cut_off = true;
-        }
-        if !self.is_master_overdue() {
-            self.servers.values_mut().for_each(|observed| observed.link_test = LinkTest::Untested);
-        }
-    }
-
     /// Whether a replica may still show that the master runs.
     pub(super) fn awaits_witness(&self) -> bool {
         let is_awaited = |replica: &Server| match self.link_test(replica) {
             LinkTest::Untested => self.is_linked_to_master(replica),
             LinkTest::Closed(time) => {
                 let sample = self.observed(&replica.address).and_then(|observed| observed.sample.as_ref());
-                self.recent_info(replica, self.options.answer_wait()).is_some()
-                    && sample.is_some_and(|sample| sample.asked_at < time + self.options.relink_wait())
+                self.recent_info(replica, self.options().answer_wait()).is_some()
+                    && sample.is_some_and(|sample| sample.asked_at < time + self.options().relink_wait())
             }
             LinkTest::Rejected => false,
         };
-        self.may_test_links() && self.topology.replicas.iter().any(is_awaited)
+        self.may_test_links() && self.topology().replicas.iter().any(is_awaited)
     }
 
     /// Tests all links, since some replicas may be cut off together with this member.
     pub(super) fn test_links(&mut self) {
-        let is_due = self.is_master_overdue() && (!self.is_cut_off || self.master_silence() >= REPEAT_AFTER);
+        let is_due = self.is_master_overdue() && (!self.health().is_cut_off() || self.master_silence() >= REPEAT_AFTER);
         if !is_due || !self.may_test_links() {
             return;
         }
         let is_untested =
             |replica: &&Server| self.link_test(replica) == LinkTest::Untested && self.is_linked_to_master(replica);
         let untested: Vec<Address> =
-            self.topology.replicas.iter().filter(is_untested).map(|replica| replica.address.clone()).collect();
+            self.topology().replicas.iter().filter(is_untested).map(|replica| replica.address.clone()).collect();
         for address in untested {
             self.send(&address, Command::Relink);
         }
@@ -58,10 +44,10 @@ impl Controller {
 
     /// A demoted master accepts no new link, and takes no writes either.
     fn may_test_links(&self) -> bool {
-        self.is_in_charge() && !self.topology.is_changing_roles()
+        self.is_in_charge() && !self.topology().is_changing_roles()
     }
 
-    fn link_test(&self, replica: &Server) -> LinkTest {
+    pub(super) fn link_test(&self, replica: &Server) -> LinkTest {
         self.observed(&replica.address).map(|observed| observed.link_test).unwrap_or_default()
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::observed::Observed;
-use super::{Action, Address, Controller, Failover, MasterData, Phase, Turn};
+use crate::controller::observed::Observed;
+use crate::controller::{Action, Address, Controller, Failover, MasterData, Phase, Turn};
 
 /// The time between two polls of a replica while writes wait for it.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
@@ -32,7 +32,7 @@ impl Controller {
     }
 
     /// Whether the server has answered a request of `turn` or later, or is not worth waiting for. Asks it if not.
-    pub(super) fn is_heard(&mut self, address: &Address, turn: Turn, wait: Duration) -> bool {
+    pub(in crate::controller) fn is_heard(&mut self, address: &Address, turn: Turn, wait: Duration) -> bool {
         let is_down = self.topology.replica(address).is_some_and(|replica| replica.is_down);
         let Some(observed) = self.servers.get_mut(address) else { return true };
         let is_absent = observed.refusals > 0 || observed.denial.is_some() || (is_down && observed.info().is_none());
@@ -44,7 +44,7 @@ impl Controller {
     }
 
     /// The same for all replicas.
-    pub(super) fn are_replicas_heard(&mut self, turn: Turn, wait: Duration) -> bool {
+    pub(in crate::controller) fn are_replicas_heard(&mut self, turn: Turn, wait: Duration) -> bool {
         let addresses: Vec<Address> = self.topology.replicas.iter().map(|replica| replica.address.clone()).collect();
         addresses.iter().filter(|address| !self.is_heard(address, turn, wait)).count() == 0
     }
@@ -77,7 +77,7 @@ impl Controller {
                 }
             }
         }
-        wake(self.retry_at);
+        wake(self.leadership.retry_at());
         wake(self.sentinels.absent_at(self.topology.mode()).unwrap_or_default());
         wake_at
     }
@@ -107,7 +107,7 @@ impl Controller {
         if is_awaited && is_urgent && info.is_none_or(|info| info.is_loading) {
             return RESTART_INTERVAL;
         }
-        let is_troubled = self.fault.is_some() || self.topology.failover.is_some() || is_awaited;
+        let is_troubled = self.health.fault().is_some() || self.topology.failover.is_some() || is_awaited;
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
         if (is_recent && is_troubled) || is_suspected(master) || is_failing {
             self.options.fast_interval()
@@ -125,5 +125,17 @@ impl Controller {
             Some(Phase::Demoting) => true,
             Some(Phase::Promoting | Phase::Reverting) | None => false,
         }
+    }
+
+    /// Whether a master that refuses connections was asked again after this turn, or has had its time since `at`. Asks it if not.
+    /// A restart takes about as long as a failover, and clients write to the restarted master until the switch.
+    pub(in crate::controller) fn is_master_checked(&mut self, turn: Turn, at: Duration) -> bool {
+        let Some(master) = self.servers.get_mut(&self.topology.master.address) else { return true };
+        let is_checked =
+            master.refusals == 0 || master.last_asked > turn || self.now >= at + self.options.answer_wait();
+        if !is_checked && master.is_idle() {
+            master.poll_by(self.now);
+        }
+        is_checked
     }
 }

@@ -1,0 +1,105 @@
+//! The master's health: its fault, and the evidence from replicas and other members that it still runs.
+
+use std::time::Duration;
+
+use super::{Reason, Turn};
+
+/// A failure of the master.
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    pub(super) reason: Reason,
+    pub(super) evidence: String,
+    /// The choice of a replica needs answers from this turn or later.
+    pub(super) since: Turn,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Health {
+    fault: Option<Fault>,
+    /// A time after which a replica or another member still heard the master.
+    progress_at: Option<Duration>,
+    /// The last time at which a replica got a client's write.
+    written_at: Duration,
+    /// A replica has linked again since the master's last answer.
+    is_cut_off: bool,
+    /// The master's present outage may have lasted for `down_after`, also under earlier leaders.
+    may_be_overdue: bool,
+    /// A replica ran at such a time, so Sentinel may have promoted it.
+    may_be_replaced: bool,
+}
+
+impl Health {
+    pub(super) fn new(is_down: bool, now: Duration) -> Health {
+        Health { may_be_overdue: is_down, written_at: now, ..Health::default() }
+    }
+
+    pub(super) fn fault(&self) -> Option<&Fault> {
+        self.fault.as_ref()
+    }
+
+    pub(super) fn progress_at(&self) -> Option<Duration> {
+        self.progress_at
+    }
+
+    pub(super) fn written_at(&self) -> Duration {
+        self.written_at
+    }
+
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.is_cut_off
+    }
+
+    pub(super) fn may_be_replaced(&self) -> bool {
+        self.may_be_replaced
+    }
+
+    /// Notes that the master has answered this member.
+    pub(super) fn note_answer(&mut self) {
+        self.is_cut_off = false;
+    }
+
+    /// Notes that the master has answered another member.
+    pub(super) fn note_dispute(&mut self, now: Duration) {
+        self.progress_at = Some(now);
+    }
+
+    /// Notes that a replica has linked again to the silent master.
+    pub(super) fn note_new_link(&mut self, now: Duration) {
+        self.progress_at = Some(now);
+        self.is_cut_off = true;
+    }
+
+    /// Notes that a replica has received data after `asked_at`.
+    pub(super) fn note_replication(&mut self, asked_at: Duration, is_write: bool, now: Duration) {
+        self.progress_at = self.progress_at.max(Some(asked_at));
+        if is_write {
+            self.written_at = now;
+        }
+    }
+
+    /// Tracks whether Sentinel may have replaced the master during its present outage.
+    pub(super) fn note_outage(&mut self, is_overdue: bool, has_recovered: bool, has_replica: bool) {
+        self.may_be_overdue = is_overdue || (self.may_be_overdue && !has_recovered);
+        self.may_be_replaced = self.may_be_overdue && (self.may_be_replaced || has_replica);
+    }
+
+    /// Replaces the fault by this turn's reason and evidence. A fault with the same reason keeps its first turn.
+    pub(super) fn note_fault(&mut self, found: Option<(Reason, String)>, turn: Turn) -> Option<&Fault> {
+        let known = self.fault.take();
+        let (reason, evidence) = found?;
+        let since = known.filter(|known| known.reason == reason).map_or(turn, |known| known.since);
+        Some(self.fault.insert(Fault { reason, evidence, since }))
+    }
+
+    /// Keeps a stall of this member from counting as silence.
+    pub(super) fn discount_stall(&mut self, stall: Duration) {
+        self.progress_at = self.progress_at.map(|time| time + stall);
+    }
+
+    /// Forgets the evidence about the former master after a switch.
+    pub(super) fn forget(&mut self) {
+        self.fault = None;
+        self.progress_at = None;
+        self.is_cut_off = false;
+    }
+}
