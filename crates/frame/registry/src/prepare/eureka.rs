@@ -171,7 +171,7 @@ impl Decider<'_, '_> {
         let service = scope.service(&registration.service_name());
         let address = registration.address();
         let in_service = count_publications(self.state(), &service.key());
-        let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.context.random), |old| old.lease);
+        let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.random()), |old| old.lease);
         self.start_lease(lease, &registration, is_replica);
         let at = address_key(&service, &address);
         let (kept, moved) = match old {
@@ -218,7 +218,7 @@ impl Decider<'_, '_> {
 
     /// The key for a further instance at an address.
     fn free_key(&self, service: &ServiceName, address: &Address) -> Vec<u8> {
-        let slots = (0..).map(|step| SessionId(self.context.random.wrapping_add(step) | FIRST_SLOT));
+        let slots = (0..).map(|step| SessionId(self.random().wrapping_add(step) | FIRST_SLOT));
         let mut keys = slots.map(|slot| instance_key(service, address, slot));
         keys.find(|key| self.state().get(INSTANCES, key).is_none()).expect("an address has fewer rows than slots")
     }

@@ -93,7 +93,7 @@ impl Decider<'_, '_> {
                 let reason = Reason { action: "was removed", cause: &cause, evidence: "", is_routine: true };
                 self.record(&service_subject(&service_of(&key)), reason);
             }
-            let is_spent = self.transaction.is_spent() || self.records >= super::RECORDS_PER_DECISION;
+            let is_spent = self.transaction.is_spent() || self.records() >= super::RECORDS_PER_DECISION;
             if is_spent && self.state().lease_row_count(lease) > 0 {
                 self.transaction.grant(lease, 0, PROTOCOL.0);
                 return;

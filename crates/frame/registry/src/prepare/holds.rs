@@ -22,7 +22,7 @@ const TOLERANCE_MILLISECONDS: u64 = 5000;
 impl Decider<'_, '_> {
     /// Starts the time of a client that sends a sign of life in each interval.
     pub(super) fn hear(&mut self, clients: Clients, lease: LeaseId, ttl_milliseconds: u64, interval_milliseconds: u64) {
-        let hold_milliseconds = self.limits.hold_milliseconds;
+        let hold_milliseconds = self.limits().hold_milliseconds;
         if hold_milliseconds == 0 {
             self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
             return self.forget_presence(clients, lease);
@@ -136,7 +136,7 @@ impl Decider<'_, '_> {
     }
 
     fn put_hold(&mut self, clients: Clients, hold: Hold, ttl_milliseconds: u64) {
-        let lease = self.lease_of_hold(clients).unwrap_or_else(|| self.state().unused_lease(self.context.random));
+        let lease = self.lease_of_hold(clients).unwrap_or_else(|| self.state().unused_lease(self.random()));
         self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
         self.put_if_changed(IDS, &clients.hold_key(), &hold.encode_to_vec(), lease);
     }

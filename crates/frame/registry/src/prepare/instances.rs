@@ -38,7 +38,7 @@ impl Decider<'_, '_> {
         let Publish { service, session, ttl_milliseconds, instances, client, deregistered } = publish;
         let session = SessionId(session);
         let prefix = service.key();
-        let limit = self.limits.session_instances;
+        let limit = self.limits().session_instances;
         if !instances.is_empty() {
             self.open_session(session, clamp_ttl(ttl_milliseconds))?;
             self.admit(&service, false)?;
@@ -54,7 +54,7 @@ impl Decider<'_, '_> {
         let in_service = count_publications(self.state(), &prefix);
         let other_rows = usize::from(Presence::of(self.state(), Clients::Sessions, lease).is_some());
         let in_session = self.state().lease_row_count(lease) - other_rows;
-        let service_limit = self.limits.service_instances;
+        let service_limit = self.limits().service_instances;
         if exceeds(in_service, instances.len(), service_limit) {
             return Err(Refusal::TooManyServiceInstances { limit: service_limit });
         }
@@ -188,7 +188,7 @@ impl Decider<'_, '_> {
     /// Starts the time of an instance that lives by beats. It keeps its lease.
     fn grant_own(&mut self, key: &[u8], timeouts: Timeouts, is_healthy: bool) -> LeaseId {
         let own = self.state().get(INSTANCES, key).map(Row::lease).filter(|lease| *lease != LeaseId::NONE);
-        let lease = own.unwrap_or_else(|| self.state().unused_lease(self.context.random));
+        let lease = own.unwrap_or_else(|| self.state().unused_lease(self.random()));
         if is_healthy {
             self.hear(Clients::Beats, lease, timeouts.unhealthy_milliseconds, timeouts.beat_milliseconds);
         } else {
@@ -294,7 +294,7 @@ impl Decider<'_, '_> {
 
     /// `before` counts the publications of the service before this decision.
     pub(super) fn check_service_size(&self, prefix: &[u8], before: usize, adds_instance: bool) -> Result<(), Refusal> {
-        let limit = self.limits.service_instances;
+        let limit = self.limits().service_instances;
         let after = count_publications(self.state(), prefix);
         let is_exceeded = exceeds(before, after, limit.saturating_mul(MOVING_FACTOR))
             || adds_instance && exceeds(before, after, limit) && has_more_instances(self.state(), prefix, limit);

@@ -7,6 +7,7 @@
 //! - An override has a lease exactly while its address has no instance.
 //! - Each change that Eureka's clients can see has a mark in `recent`, or its scope is marked as incomplete.
 
+mod decider;
 mod eureka;
 mod expiry;
 mod holds;
@@ -17,8 +18,8 @@ mod services;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use frontend::SharedProtocol;
 use frontend::live::load::LoadRules;
-use frontend::{Decision, SharedProtocol};
 use node::{Context, Protocol, ProtocolId};
 use prost::Message;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
@@ -26,7 +27,9 @@ use state::{LeaseId, State, TableId, TableSpec, Transaction};
 use crate::command::{Action, Command, Limits};
 use crate::eureka::rows::{LOADED, REVISION};
 use crate::reply::{self, Outcome, Refusal};
-use crate::tables::{DECISIONS, INSTANCES, OVERRIDES, PROTOCOL, RECENT, SPECS, TABLES};
+use crate::tables::{INSTANCES, PROTOCOL, RECENT, SPECS, TABLES};
+use decider::{Decider, HELD_GRACE_MILLISECONDS, RECORDS_PER_DECISION, Reason, check_size};
+pub(crate) use decider::{GRACE_MILLISECONDS, KEY_BYTES};
 pub(crate) use recent::RECENT_MILLISECONDS;
 
 /// The registry, for `FrontEnd::shared`.
@@ -36,19 +39,6 @@ pub static SHARED: SharedProtocol = SharedProtocol {
     protocol: || Arc::new(Registry),
     load_rules: &RegistryLoadRules,
 };
-
-/// The time for which an empty service and the override of a removed instance stay.
-pub(crate) const GRACE_MILLISECONDS: u64 = 60_000;
-
-/// The time for which overrides stay after a hold. The instances may still live behind their failed path.
-const HELD_GRACE_MILLISECONDS: u64 = 3_600_000;
-
-/// The bounds of the format. The limits of front ends are far lower, but repeated changes can add up in one row.
-pub(crate) const KEY_BYTES: usize = 4 << 10;
-const VALUE_BYTES: usize = 256 << 10;
-
-/// One decision writes at most this many records.
-const RECORDS_PER_DECISION: usize = 256;
 
 struct RegistryLoadRules;
 
@@ -143,60 +133,7 @@ pub(crate) fn decide(
     result
 }
 
-/// One decision. After a refusal the caller rolls its writes back.
-struct Decider<'a, 'state> {
-    context: &'a Context,
-    transaction: &'a mut Transaction<'state>,
-    limits: Limits,
-    /// The lease of all grace periods that begin with this decision.
-    grace: Option<LeaseId>,
-    /// Whether it ends the lease of a client that was held.
-    ends_held: bool,
-    records: usize,
-    /// Whether it writes the table `recent`.
-    marks_changes: bool,
-    /// The number to which it has raised Eureka's revision.
-    revision: Option<u64>,
-    outcome: Outcome,
-}
-
-/// The texts of a record, except its subject.
-#[derive(Clone, Copy)]
-struct Reason<'a> {
-    action: &'a str,
-    cause: &'a str,
-    evidence: &'a str,
-    is_routine: bool,
-}
-
-impl<'a> Reason<'a> {
-    /// A change that a client asked for in normal operation.
-    fn asked(action: &'a str, client: &'a str) -> Reason<'a> {
-        Reason { action, cause: "a client asked for it", evidence: client, is_routine: true }
-    }
-}
-
-impl<'a, 'state> Decider<'a, 'state> {
-    fn new(
-        context: &'a Context,
-        transaction: &'a mut Transaction<'state>,
-        limits: Limits,
-        marks_changes: bool,
-    ) -> Decider<'a, 'state> {
-        let outcome = Outcome::default();
-        Decider {
-            context,
-            transaction,
-            limits,
-            grace: None,
-            ends_held: false,
-            records: 0,
-            marks_changes,
-            revision: None,
-            outcome,
-        }
-    }
-
+impl Decider<'_, '_> {
     fn decide(mut self, action: Action) -> Result<Outcome, Refusal> {
         match action {
             Action::Publish(publish) => self.publish(publish)?,
@@ -221,77 +158,11 @@ impl<'a, 'state> Decider<'a, 'state> {
         }
         Ok(self.outcome)
     }
-
-    fn state(&self) -> &State {
-        self.transaction.state()
-    }
-
-    /// Puts a row that a client supplied, and says whether it changed. An equal row wakes no subscriber.
-    fn put(&mut self, table: TableId, key: &[u8], row: &impl Message, lease: LeaseId) -> Result<bool, Refusal> {
-        let value = row.encode_to_vec();
-        check_size(key, &value)?;
-        Ok(self.put_if_changed(table, key, &value, lease))
-    }
-
-    fn put_if_changed(&mut self, table: TableId, key: &[u8], value: &[u8], lease: LeaseId) -> bool {
-        let is_changed = self.state().get(table, key).is_none_or(|old| old.value() != value || old.lease() != lease);
-        if is_changed {
-            self.transaction.put(table, key, value, lease);
-        }
-        is_changed
-    }
-
-    fn grant_new(&mut self, ttl_milliseconds: u64) -> LeaseId {
-        let lease = self.state().unused_lease(self.context.random);
-        self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
-        lease
-    }
-
-    /// The lease for a row that is needed or not. A grace period that has begun goes on.
-    fn lease_for(&mut self, table: TableId, key: &[u8], is_needed: bool) -> LeaseId {
-        if is_needed {
-            return LeaseId::NONE;
-        }
-        let running = self.state().get(table, key).map(state::Row::lease).filter(|lease| *lease != LeaseId::NONE);
-        if running.is_none() && self.ends_held && table == OVERRIDES {
-            return self.grant_new(HELD_GRACE_MILLISECONDS);
-        }
-        running.or(self.grace).unwrap_or_else(|| {
-            let lease = self.grant_new(GRACE_MILLISECONDS);
-            *self.grace.insert(lease)
-        })
-    }
-
-    /// Begins or ends the grace period of a row, if the row exists.
-    fn set_needed(&mut self, table: TableId, key: &[u8], is_needed: bool) {
-        let row = self.state().get(table, key).filter(|row| (row.lease() == LeaseId::NONE) != is_needed);
-        if let Some(value) = row.map(state::Row::value_bytes) {
-            let lease = self.lease_for(table, key, is_needed);
-            self.transaction.put(table, key, &value, lease);
-        }
-    }
-
-    fn record(&mut self, subject: &str, reason: Reason<'_>) {
-        self.records += 1;
-        if self.records <= RECORDS_PER_DECISION {
-            let Reason { action, cause, evidence, is_routine } = reason;
-            DECISIONS.record(self.context, self.transaction, Decision { subject, action, cause, evidence, is_routine });
-        }
-    }
 }
 
 /// Whether a count has grown beyond a limit. The limit 0 is none.
 fn exceeds(before: usize, after: usize, limit: u64) -> bool {
     limit > 0 && after > before && after as u64 > limit
-}
-
-fn check_size(key: &[u8], value: &[u8]) -> Result<(), Refusal> {
-    for (part, bytes, limit) in [("names", key.len(), KEY_BYTES), ("values", value.len(), VALUE_BYTES)] {
-        if bytes > limit {
-            return Err(Refusal::Invalid(format!("the {part} have {bytes} bytes, the limit is {limit}")));
-        }
-    }
-    Ok(())
 }
 
 fn check_weight(weight: f64) -> Result<(), Refusal> {

@@ -8,9 +8,7 @@ use prost::Message as _;
 use state::LeaseId;
 
 use super::Decider;
-use crate::eureka::rows::{
-    FOREIGN, LOST, MINUTE, RECENT_BYTES, RECENT_ROWS, REVISION, Recent, any_revision, recent_key, scope_length,
-};
+use crate::eureka::rows::{FOREIGN, LOST, MINUTE, RECENT_BYTES, RECENT_ROWS, Recent, recent_key, scope_length};
 use crate::tables::{Publication, RECENT, decode, end_of};
 
 const MINUTE_MILLISECONDS: u64 = 60_000;
@@ -27,7 +25,7 @@ impl Decider<'_, '_> {
     }
 
     pub(super) fn mark(&mut self, key: &[u8], last: Option<Publication>, is_new: bool) {
-        if !self.marks_changes {
+        if !self.marks_changes() {
             return;
         }
         let recent = Recent { last, is_new, revision: self.raise_revision() };
@@ -42,15 +40,6 @@ impl Decider<'_, '_> {
         } else {
             self.put_if_changed(RECENT, &[scope, &[LOST]].concat(), &[], lease);
         }
-    }
-
-    /// Raises the number by which front ends notice a change, once for each decision, and returns it.
-    pub(super) fn raise_revision(&mut self) -> u64 {
-        self.revision.unwrap_or_else(|| {
-            let new = any_revision(self.state()).saturating_add(1);
-            self.transaction.put(RECENT, REVISION, &new.encode_to_vec(), LeaseId::NONE);
-            *self.revision.insert(new)
-        })
     }
 
     fn lease_of_minute(&mut self) -> LeaseId {

@@ -58,7 +58,7 @@ impl Decider<'_, '_> {
             return Err(Refusal::Invalid(format!("invalid protection threshold {threshold}: use 0 to 1")));
         }
         let before = self.state().len(SERVICES);
-        let limit = self.limits.services;
+        let limit = self.limits().services;
         let is_changed = self.put(SERVICES, &name.key(), service, LeaseId::NONE)?;
         if exceeds(before, self.state().len(SERVICES), limit) {
             return Err(Refusal::TooManyServices { limit });
@@ -117,7 +117,7 @@ impl Decider<'_, '_> {
         self.existing(&change.service)?;
         change.weight.map_or(Ok(()), check_weight)?;
         let prefix = change.service.key();
-        let limit = self.limits.service_instances;
+        let limit = self.limits().service_instances;
         let before = self.count_overrides(&prefix);
         for address in &change.addresses {
             let key = address_key(&change.service, address);
