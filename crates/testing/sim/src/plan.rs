@@ -168,6 +168,11 @@ impl Plan {
         .bearable()
     }
 
+    /// The longest election timeout, in nanoseconds.
+    pub(crate) fn election_timeout(&self) -> u64 {
+        u64::try_from(self.timing.election_max.as_nanos()).unwrap_or(u64::MAX).max(MILLISECOND)
+    }
+
     /// What a turn should apply at most takes no longer than a heartbeat, as on any machine that is fit for it. A whole log may
     /// take longer than an election.
     fn bearable(self) -> Plan {

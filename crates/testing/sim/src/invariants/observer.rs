@@ -133,6 +133,16 @@ impl Observer {
         &self.ledger
     }
 
+    /// The members in the committed membership.
+    pub(crate) fn members(&self) -> Vec<NodeId> {
+        self.ledger.membership().members().into_iter().collect()
+    }
+
+    /// The number of voters in the committed membership.
+    pub(crate) fn voter_count(&self) -> usize {
+        self.ledger.membership().all_voters().len()
+    }
+
     /// What is known of a member.
     #[must_use]
     pub fn view(&self, id: NodeId) -> &View {

@@ -1,36 +1,29 @@
 //! A member's turn: everything that waits goes in, everything that is owed is carried out, in the order that the
 //! member's own shell keeps.
 
-use node::{DiaryKind, Event, MemberEffects};
-use node::{NodeId, PeerMessage};
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::faults::DOWNTIME;
-use super::{Action, World, fetches};
-use crate::clock::MILLISECOND;
-use crate::disk::Death;
-use crate::invariants::{EntryEffect, Verdict, published};
+use member::release::{FIRST_VERSION, NEWEST_VERSION};
+use member::roster::Roster;
+use node::{Batch, DiaryKind, Event, Hub, Limits, Member, MemberEffects, MemberOptions, NodeId};
+use raft::{Index, Raft};
+
+use super::World;
+use super::action::Action;
+use super::hosts::{DOWNTIME, Process, Scrub};
+use crate::clock::{MILLISECOND, SECOND};
+use crate::disk::{Death, Found};
+use crate::invariants::{Invariant, Verdict, must, published};
+use crate::network::{Pair, pair};
 use crate::sabotage::Sabotage;
 
-/// The kinds of messages between members, as they are counted.
-pub(super) const MESSAGES: [&str; 10] = [
-    "consensus messages",
-    "questions to leaders",
-    "answers of leaders",
-    "signs of life passed on",
-    "pings and their answers",
-    "hashes compared",
-    "states asked for",
-    "full disks told of",
-    "logs told to be on all disks",
-    "deltas announced, and their answers",
-];
 /// The whole log of a member is looked through in one of so many turns.
 const TURNS_PER_LOOK: u64 = 128;
 
 impl World {
     pub(super) fn turn(&mut self, id: NodeId, token: u64) -> Verdict {
-        let at = self.now;
-        let host = self.hosts.get_mut(&id).expect("every member has a host");
+        let at = self.scheduler.now();
+        let host = self.hosts.host(id);
         let Some(process) = host.process.as_mut() else { return Ok(()) };
         if process.turn.is_none_or(|(_, expected)| expected != token) {
             return Ok(());
@@ -58,21 +51,21 @@ impl World {
         effects.committed.into_iter().for_each(|committed| host.disk.set_committed(committed));
         process.busy_until = at + (process.member.replayed() - replayed) * self.plan.replay;
         if process.member.refused_for_space() > refused {
-            self.history.refusals.insert(at);
+            self.clients.record_refusal(at);
         }
         if process.turns.is_multiple_of(TURNS_PER_LOOK) {
             process.member.raft().check();
         }
-        fetches::check_memory(process.member.raft(), &host.options.limits);
+        check_memory(process.member.raft(), &host.options.limits);
         let log_failed = process.log_failed || process.read_failed;
         let deeds = self.observer.turned(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
-        self.turns += 1;
-        self.look_whether_whole(id);
-        self.note_deeds(deeds)?;
+        self.recorder.count_turn();
+        self.hosts.look_whether_whole(id, &self.scheduler, &self.observer, &mut self.recorder);
+        self.clients.note_deeds(deeds, &mut self.recorder)?;
         if let Some(why) = &effects.fatal {
-            let damaged = self.host(id).damaged.is_some();
+            let damaged = self.hosts.host(id).damaged.is_some();
             published::members_stop_only_with_a_reason(id, why, log_failed || damaged)?;
-            self.noticed(id);
+            self.hosts.noticed(id, &self.scheduler, &mut self.recorder);
         }
         let fatal = effects.fatal.is_some();
         let retired = effects.retired.clone();
@@ -80,66 +73,37 @@ impl World {
         if let Some(why) = retired {
             return self.retire(id, &why);
         }
-        if stops || fatal || self.spare_others(id) {
+        if stops || fatal || self.hosts.spare_others(id, &self.observer) {
             let death = if stops { Death::Stopped } else { Death::Killed };
-            let away = self.chance.between(DOWNTIME.0, DOWNTIME.1);
+            let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
             self.die(id, death, away);
             return Ok(());
         }
-        self.next_turn(id);
-        Ok(())
-    }
-
-    /// The turn that comes if nothing happens before.
-    fn next_turn(&mut self, id: NodeId) {
-        let now = self.now;
-        let host = self.host(id);
-        let Some(process) = &host.process else { return };
-        let max_wait = u64::try_from(host.options.timing.heartbeat.as_nanos()).unwrap_or(u64::MAX);
-        let due = host.clock.when(process.member.deadline(), now).map_or(max_wait, |due| due - now);
-        self.turn_in(id, due.clamp(1000, max_wait));
-    }
-
-    fn note_deeds(&mut self, deeds: Vec<(u64, EntryEffect)>) -> Verdict {
-        for (proposed, deed) in deeds {
-            match deed {
-                EntryEffect::Request(_) => self.coverage.count("requests done"),
-                EntryEffect::Ended(lease) => self.leases.ended(lease),
-                EntryEffect::Expired(lease) => {
-                    self.coverage.count("leases expired");
-                    self.note("ledger", || format!("lease {lease} ran out"));
-                    self.leases.expired(lease, proposed)?;
-                }
-                EntryEffect::Granted { lease, ttl_milliseconds } => {
-                    // The grant was asked for before it was proposed; its client's own time is noted when it is told.
-                    self.leases.granted(lease, ttl_milliseconds, self.asked_for(lease));
-                }
-            }
-        }
+        self.hosts.next_turn(id, &mut self.scheduler);
         Ok(())
     }
 
     fn carry_out(&mut self, id: NodeId, effects: MemberEffects) -> Verdict {
         for entry in effects.diary {
             assert!(entry.kind != DiaryKind::Protocol, "the registers never panic: {}", entry.text);
-            self.note_of(id, || entry.text);
+            self.recorder.note_of(id, || entry.text);
         }
         for job in effects.jobs {
-            self.coverage.count("decisions in the background");
-            let takes = self.chance.magnitude(MILLISECOND / 10, 20 * MILLISECOND);
-            let life = self.host(id).life;
-            self.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
+            self.recorder.coverage().count("decisions in the background");
+            let takes = self.scheduler.rng().magnitude(MILLISECOND / 10, 20 * MILLISECOND);
+            let life = self.hosts.host(id).life;
+            self.scheduler.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
         }
-        effects.fetch.into_iter().for_each(|fetch| self.begin_fetch(id, fetch));
-        let early = self.replied_early(id, &effects.write);
+        effects.fetch.into_iter().for_each(|fetch| self.hosts.begin_fetch(id, fetch, &mut self.scheduler, &self.plan));
+        let early = self.clients.replied_early(id, &effects.write, &self.hosts);
         if let Some(peers) = &effects.peers {
             self.number_machines(id, peers);
         }
         for (to, message) in effects.send {
-            self.count_message(&message);
-            self.send(id, to, message)?;
+            self.recorder.count_message(&message);
+            self.links.send(id, to, message, &mut self.scheduler, &self.hosts, &mut self.recorder)?;
         }
-        let host = self.host(id);
+        let host = self.hosts.host(id);
         for write in effects.write {
             host.disk.submit(write);
         }
@@ -148,57 +112,198 @@ impl World {
         {
             process.hub.bridge(&process.published.state, &published.state);
             process.published = published;
-            self.dispatch_soon(id);
-            self.written_over(id);
+            self.hosts.dispatch_soon(id, self.clients.mode().slow_hubs, &mut self.scheduler);
+            self.hosts.written_over(id, &self.observer, &mut self.recorder);
         }
         if let Some(order) = effects.save_snapshot {
-            self.save_snapshot(id, order);
+            self.hosts.save_snapshot(id, order, &mut self.scheduler);
         }
         if let Some(peers) = effects.peers {
-            self.follow_peers(id, peers);
+            self.links.follow_peers(id, peers, &mut self.scheduler, &mut self.hosts, &mut self.recorder);
         }
         for to in effects.send_snapshot {
-            self.send_snapshot(id, to);
+            self.transfers.send_snapshot(id, to, &mut self.scheduler, &mut self.hosts);
         }
-        self.begin_write(id);
+        self.hosts.begin_write(id, &mut self.scheduler);
         for (tag, answer) in early.into_iter().chain(effects.answers) {
             let again = (self.plan.sabotage == Some(Sabotage::AnswerTwice)).then(|| answer.clone());
-            self.answered(id, tag, answer)?;
-            if let Some(again) = again.filter(|_| self.chance.per_mille(10)) {
-                self.answered(id, tag, again)?;
+            self.clients.answered(
+                id,
+                tag,
+                answer,
+                &mut self.scheduler,
+                &mut self.hosts,
+                &self.observer,
+                &mut self.recorder,
+            )?;
+            if let Some(again) = again.filter(|_| self.scheduler.rng().per_mille(10)) {
+                self.clients.answered(
+                    id,
+                    tag,
+                    again,
+                    &mut self.scheduler,
+                    &mut self.hosts,
+                    &self.observer,
+                    &mut self.recorder,
+                )?;
             }
         }
         Ok(())
     }
 
-    pub(super) fn job_done(&mut self, id: NodeId, life: u64, event: Event) {
-        let host = self.host(id);
-        if host.life == life && host.post(event) {
-            self.turn_in(id, 0);
+    /// A process is started on what its machine's disk holds.
+    pub(super) fn start(&mut self, id: NodeId, life: u64) -> Verdict {
+        let now = self.scheduler.now();
+        let host = self.hosts.host(id);
+        if host.life != life || host.process.is_some() || !host.present {
+            return Ok(());
         }
-    }
-
-    fn count_message(&mut self, message: &PeerMessage) {
-        let kind = match message {
-            PeerMessage::Raft(_) => 0,
-            PeerMessage::Forward { .. } => 1,
-            PeerMessage::ForwardResponse { .. } => 2,
-            PeerMessage::Touch { .. } => 3,
-            PeerMessage::Progress(_) | PeerMessage::BulkPing | PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
-            PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,
-            PeerMessage::WantState { .. } | PeerMessage::Repair(_) => 6,
-            PeerMessage::Space { .. } | PeerMessage::HistoryRoom { .. } => 7,
-            PeerMessage::Held { .. } => 8,
-            PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,
-            // Only front ends cause these.
-            PeerMessage::Question { .. } | PeerMessage::Answer { .. } | PeerMessage::Unfit { .. } => return,
+        host.clock.restart(now);
+        let killed = std::mem::take(&mut host.killed_in_start);
+        if killed {
+            host.disk.interrupt_start_after(host.chance.below(12));
+        }
+        let salt = u32::try_from(host.chance.below(1 << 32)).expect("below 2^32");
+        let recovered = host.disk.recover(&host.options, &self.protocols, salt);
+        let harmed = host.harmed.is_some();
+        if killed {
+            host.unsettled |= harmed;
+            let death = if host.chance.percent(50) { Death::Killed } else { Death::PowerLost };
+            host.disk.die(death, &mut host.chance);
+            host.life += 1;
+            let life = host.life;
+            let wait = host.chance.below(SECOND);
+            self.recorder.coverage().count("starts killed");
+            self.recorder.note_of(id, || format!("killed while starting ({death:?})"));
+            self.scheduler.after(wait, Action::Start { id, life });
+            return Ok(());
+        }
+        if recovered.is_err() && host.disk_full {
+            self.recorder.coverage().count("starts on a full disk");
+            self.scheduler.after(SECOND, Action::Start { id, life });
+            return Ok(());
+        }
+        if let Err(why) = &recovered
+            && harmed
+        {
+            self.scheduler.after(SECOND, Action::Start { id, life });
+            return self.hosts.start_refused(id, why, &mut self.recorder);
+        }
+        let recovered = must(recovered, Invariant::MembersStartAgain, || id.to_string())?;
+        host.unsettled = false;
+        host.unsaved = false;
+        let doubtful = host.disk.take_unacknowledged();
+        let Found { restored, consensus: found, state, findings } = recovered;
+        let seed = host.chance.next();
+        // While the ensemble is of the first level, its members run programs of any version.
+        let is_first = Roster::of(self.observer.ledger().membership()).level.version == FIRST_VERSION;
+        host.peer_version = if is_first && host.chance.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
+        let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
+        let restore = |options: &MemberOptions| {
+            let protocols = self.protocols.clone();
+            let now = host.clock.now(now);
+            Member::restore(options.clone(), protocols, restored.clone(), state.clone(), now, seed)
         };
-        self.messages[kind] += 1;
+        let mut member = restore(&options);
+        if member.check_release().is_err() {
+            // The level rose while it was down: its log tells, and an older program refuses to start.
+            self.recorder.coverage().count("older versions refused at their start");
+            host.peer_version = NEWEST_VERSION;
+            options.peer_version = NEWEST_VERSION;
+            member = restore(&options);
+        }
+        self.recorder.coverage().count_if(host.peer_version == FIRST_VERSION, "starts of the first version");
+        let published = member.published();
+        let told = format!("starts: {}, log {} to {}", found.ballot, found.base.last, found.last());
+        self.recorder.coverage().count_if(found.loaded.is_some(), "starts from a snapshot");
+        let missing = found.missing;
+        self.observer.started(id, found, &doubtful, &published, harmed)?;
+        host.process = Some(Process {
+            member,
+            inbox: Vec::new(),
+            touched: BTreeSet::new(),
+            turn: None,
+            turns: 0,
+            busy_until: now,
+            hub: hub(published.state.revision(), host.options.limits.mailbox_changes),
+            dispatching: false,
+            published,
+            peers: None,
+            links: BTreeMap::new(),
+            early: Vec::new(),
+            waiting: BTreeMap::new(),
+            next_tag: 1,
+            log_failed: false,
+            read_failed: false,
+            scrub: Scrub::Resting,
+            partial: None,
+            shortage: None,
+            looks_for_room: false,
+        });
+        self.recorder.coverage().count("starts");
+        self.recorder.note_of(id, || told);
+        self.hosts.start_told(id, missing, findings, harmed, &mut self.recorder)?;
+        self.hosts.look_whether_whole(id, &self.scheduler, &self.observer, &mut self.recorder);
+        self.hosts.scrub_in_time(id, &mut self.scheduler, &self.plan);
+        self.hosts.tell_of_room(id, &mut self.scheduler, &mut self.recorder);
+        self.hosts.wake(id, &mut self.scheduler);
+        for peer in self.hosts.ids().into_iter().filter(|&peer| peer != id) {
+            self.links.expect_attempt(pair(id, peer), &mut self.scheduler);
+        }
+        Ok(())
     }
 
-    /// The members' heartbeat, in nanoseconds.
-    pub(super) fn election_timeout(&self) -> u64 {
-        let timeout = self.plan.timing.election_max;
-        u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX).max(MILLISECOND)
+    /// A process ends, and is started again after `away` nanoseconds.
+    pub(super) fn die(&mut self, id: NodeId, death: Death, away: u64) {
+        let host = self.hosts.host(id);
+        let Some(process) = host.process.take() else { return };
+        let busy = host.disk.is_busy();
+        host.disk.die(death, &mut host.chance);
+        host.life += 1;
+        host.paused = None;
+        host.damaged = None;
+        let life = host.life;
+        self.observer.ended(id);
+        self.recorder.coverage().count(match death {
+            Death::Stopped => "orderly stops",
+            Death::Killed => "kills",
+            Death::PowerLost => "power losses",
+        });
+        self.recorder.coverage().count_if(busy && death != Death::Stopped, "deaths during a write");
+        self.recorder.note_of(id, || {
+            format!("ends ({death:?}{}), back in {} ms", if busy { ", while writing" } else { "" }, away / MILLISECOND)
+        });
+        for (_, waiter) in process.waiting {
+            self.clients.abandoned(&waiter, &mut self.recorder);
+        }
+        self.links.part_from_all(id, death, &mut self.scheduler, &self.hosts);
+        self.scheduler.after(away, Action::Start { id, life });
     }
+
+    /// The level rose while one of them was away, and its program is too old by now: it is replaced by a newer one.
+    pub(super) fn part_for_versions(&mut self, pair: Pair) {
+        self.recorder.coverage().count("older versions refused by others");
+        let is_old = |id: &NodeId| self.hosts[id].peer_version == FIRST_VERSION;
+        if let Some(old) = [pair.0, pair.1].into_iter().find(is_old) {
+            let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
+            self.die(old, Death::Killed, away);
+        }
+        self.links.expect_attempt(pair, &mut self.scheduler);
+    }
+}
+
+/// After a turn, the entries that could leave memory weigh no more than the limit and one entry.
+fn check_memory(raft: &Raft<Batch>, limits: &Limits) {
+    let most = usize::try_from(limits.log_memory_bytes.saturating_mul(8)).unwrap_or(usize::MAX);
+    if raft.held_weight() > most {
+        let last = if raft.positions().leads { raft.durable_to().min(raft.applied()) } else { raft.durable_to() };
+        let evictable = raft.entries_after(Index::ZERO).take_while(|(index, _)| *index <= last);
+        let bytes: usize = evictable.skip(1).map(|(_, entry)| entry.weight()).sum();
+        assert!(bytes <= most, "{bytes} bytes of durable entries are in memory, the limit is {most}");
+    }
+}
+
+/// A hub as a member's start makes it.
+fn hub(revision: u64, capacity: usize) -> std::sync::Arc<Hub> {
+    std::sync::Arc::new(Hub::new(revision, capacity, capacity.saturating_mul(256)))
 }

@@ -1,0 +1,621 @@
+//! Clients: each is connected to one member, asks through an ordered stream or through none, holds a lease perhaps, and
+//! remembers all that it asked and was told.
+
+mod replies;
+
+use std::collections::BTreeMap;
+
+use node::{Answer as Told, Batch, Event, Failure, NodeId, RequestTag, StreamId};
+use raft::{Body, Write};
+use state::LeaseId;
+
+use super::action::{Action as Happening, FaultUndo};
+use super::hosts::Hosts;
+use super::recorder::Recorder;
+use super::scheduler::Scheduler;
+use super::waiter::Waiter;
+use crate::check::{Done, History, Operation, Outcome};
+use crate::clock::{MILLISECOND, SECOND};
+use crate::fault::Fault;
+use crate::invariants::leases::LeaseHistory;
+use crate::invariants::{Verdict, Violation};
+use crate::plan::{ClientPlan, Plan};
+use crate::registers::{Action, Answer, Register, Registers, Reply, Request, RequestId};
+use crate::rng::Rng;
+use crate::sabotage::Sabotage;
+
+/// The first register of each group: touched by itself only, exchanged, on leases.
+pub(super) const GROUPS: [Register; 3] = [0, 1000, 2000];
+
+/// How clients feel at present.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ClientMode {
+    /// They ask much more than usual.
+    pub(super) bursting: bool,
+    /// They send so many bytes more than needed.
+    pub(super) padding: u32,
+    /// They give up early.
+    pub(super) impatient: bool,
+    /// They do not keep their leases.
+    pub(super) silent: bool,
+    /// Watchers read late.
+    pub(super) slow_watchers: bool,
+    /// Hubs hear late of what is published.
+    pub(super) slow_hubs: bool,
+    /// They ask for nothing new.
+    pub(super) resting: bool,
+}
+
+/// One client.
+struct Client {
+    number: u32,
+    chance: Rng,
+    token: u64,
+    /// The member it is connected to, and which life of it.
+    home: Option<(NodeId, u64)>,
+    /// The stream that it asks through; none for a client whose requests are independent.
+    stream: StreamId,
+    ordered: bool,
+    /// A request of the stream failed: nothing more goes through it.
+    broken: bool,
+    outstanding: BTreeMap<RequestId, u64>,
+    holding: Option<Holding>,
+    /// What it believes that registers hold.
+    known: BTreeMap<Register, Option<u64>>,
+}
+
+/// A lease that a client holds.
+#[derive(Clone, Copy)]
+struct Holding {
+    lease: i64,
+    granted_by: RequestId,
+    granted: bool,
+    keep_at: u64,
+    /// For how long its holder lets nothing be heard, in nanoseconds.
+    pause: u64,
+    /// Whether it is kept at all, and whether by questions or by signs of life.
+    faithful: bool,
+    asks: bool,
+}
+
+impl Client {
+    fn new(number: u32, mut chance: Rng) -> Client {
+        let ordered = chance.percent(75);
+        Client {
+            number,
+            chance,
+            token: 0,
+            home: None,
+            stream: StreamId::NONE,
+            ordered,
+            broken: false,
+            outstanding: BTreeMap::new(),
+            holding: None,
+            known: BTreeMap::new(),
+        }
+    }
+
+    /// A value that a register may be expected to hold.
+    fn guess(&mut self, register: Register) -> Option<u64> {
+        self.known.get(&register).copied().flatten()
+    }
+}
+
+/// All clients, and the history of their requests and leases.
+pub(super) struct Clients {
+    all: Vec<Client>,
+    workload: ClientPlan,
+    sabotage: Option<Sabotage>,
+    mode: ClientMode,
+    next_request: u64,
+    next_stream: u64,
+    next_lease: i64,
+    /// The time at which each lease was requested.
+    grants: BTreeMap<i64, u64>,
+    /// The highest revision in any reply so far.
+    acknowledged: u64,
+    history: History,
+    leases: LeaseHistory,
+}
+
+impl Clients {
+    pub(super) fn new(plan: &Plan, rng: &mut Rng) -> Clients {
+        Clients {
+            all: (0..plan.clients.count).map(|number| Client::new(number, rng.branch())).collect(),
+            workload: plan.clients.clone(),
+            sabotage: plan.sabotage,
+            mode: ClientMode::default(),
+            next_request: 1,
+            next_stream: 1,
+            next_lease: 1,
+            grants: BTreeMap::new(),
+            acknowledged: 0,
+            history: History::default(),
+            leases: LeaseHistory::default(),
+        }
+    }
+
+    pub(super) fn mode(&self) -> ClientMode {
+        self.mode
+    }
+
+    pub(super) fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub(super) fn leases(&self) -> &LeaseHistory {
+        &self.leases
+    }
+
+    fn wake_client(&mut self, client: usize, within: u64, scheduler: &mut Scheduler) {
+        let now = scheduler.now();
+        let timeout = self.timeout();
+        let this = &mut self.all[client];
+        this.token += 1;
+        let mut at = now + this.chance.below(within + 1);
+        // However long it rests: it keeps its lease in time, and gives up in time.
+        if let Some(holding) = this.holding.filter(|holding| holding.granted && holding.faithful) {
+            at = at.min(holding.keep_at.max(now + SECOND / 10));
+        }
+        if let Some(&asked) = this.outstanding.values().min() {
+            at = at.min((asked + timeout).max(now + SECOND / 10));
+        }
+        let token = this.token;
+        scheduler.at(at, Happening::Client { client, token });
+    }
+
+    /// How long clients wait at present before they give up, in nanoseconds.
+    fn timeout(&self) -> u64 {
+        if self.mode.impatient { SECOND / 4 } else { self.workload.timeout }
+    }
+
+    /// A client's time has come.
+    pub(super) fn client(
+        &mut self,
+        client: usize,
+        token: u64,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        if self.all[client].token != token {
+            return Ok(());
+        }
+        self.do_next(client, scheduler, hosts, recorder)?;
+        self.rest(client, scheduler);
+        Ok(())
+    }
+
+    /// A client rests for a while.
+    fn rest(&mut self, client: usize, scheduler: &mut Scheduler) {
+        let pause = self.workload.pause;
+        self.wake_client(client, if self.mode.bursting { (pause / 4).min(SECOND) } else { pause }, scheduler);
+    }
+
+    /// A client does its next things.
+    fn do_next(
+        &mut self,
+        client: usize,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        self.time_out_requests(client, scheduler, hosts, recorder);
+        if self.mode.resting || !self.connect_client(client, scheduler, hosts, recorder) {
+            return Ok(());
+        }
+        self.care_for_lease(client, scheduler, hosts, recorder);
+        let free = self.workload.window.saturating_sub(self.all[client].outstanding.len());
+        if free > 0 {
+            for _ in 0..self.all[client].chance.between(1, free as u64) {
+                self.ask_something(client, scheduler, hosts, recorder)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A process ended: whoever waited for it knows nothing.
+    pub(super) fn abandoned(&mut self, waiter: &Waiter, recorder: &mut Recorder) {
+        let (Waiter::Request { client, request } | Waiter::Read { client, request, .. }) = waiter else { return };
+        recorder.coverage().count("requests cut off");
+        self.all[*client].outstanding.remove(request);
+    }
+
+    /// Gives up everything if the oldest request waits for too long.
+    fn time_out_requests(
+        &mut self,
+        client: usize,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) {
+        let now = scheduler.now();
+        let timeout = self.timeout();
+        let this = &mut self.all[client];
+        if this.outstanding.values().all(|asked| now - asked < timeout) {
+            return;
+        }
+        this.outstanding.clear();
+        recorder.coverage().count("clients that gave up");
+        self.leave(client, scheduler, hosts);
+    }
+
+    /// Leaves the member it is connected to.
+    fn leave(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts) {
+        let this = &mut self.all[client];
+        this.outstanding.clear();
+        let home = this.home.take();
+        let stream = std::mem::replace(&mut this.stream, StreamId::NONE);
+        if let Some((id, life)) = home
+            && stream != StreamId::NONE
+            && hosts[&id].life == life
+            && hosts.host(id).post(Event::Forget { stream })
+        {
+            hosts.wake(id, scheduler);
+        }
+    }
+
+    /// Sees to it that the client is connected and its stream is whole. False if it must wait.
+    fn connect_client(
+        &mut self,
+        client: usize,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> bool {
+        if let Some((id, life)) = self.all[client].home {
+            let host = &hosts[&id];
+            if host.life != life || host.process.is_none() {
+                self.leave(client, scheduler, hosts);
+            } else if self.all[client].broken {
+                if !self.all[client].outstanding.is_empty() {
+                    return false;
+                }
+                self.leave(client, scheduler, hosts);
+            } else if self.all[client].outstanding.is_empty() && self.all[client].chance.per_mille(5) {
+                recorder.coverage().count("clients that moved");
+                self.leave(client, scheduler, hosts);
+            }
+        }
+        if self.all[client].home.is_none() {
+            let up: Vec<NodeId> = hosts.ids().into_iter().filter(|id| hosts[id].process.is_some()).collect();
+            let stream = self.next_stream;
+            let this = &mut self.all[client];
+            let Some(id) = this.chance.pick(&up) else { return false };
+            this.home = Some((id, hosts[&id].life));
+            this.broken = false;
+            if this.ordered {
+                self.next_stream += 1;
+                this.stream = StreamId(stream);
+            }
+        }
+        true
+    }
+
+    fn ask_something(
+        &mut self,
+        client: usize,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        let plan = &self.workload;
+        let this = &mut self.all[client];
+        let group = this.chance.position(GROUPS.len());
+        let count = u64::from(plan.registers[group]);
+        let register = GROUPS[group] + Register::try_from(this.chance.below(count)).expect("a few registers");
+        let weights = plan.weights;
+        let attach = this.holding.filter(|holding| holding.granted).map_or(0, |_| weights.attach);
+        let choices =
+            [weights.put, weights.get, weights.read, weights.compare, weights.delete, weights.exchange, attach];
+        let mut drawn = this.chance.below(choices.iter().sum());
+        let choice = choices.iter().position(|&weight| {
+            let chosen = drawn < weight;
+            drawn = drawn.wrapping_sub(weight);
+            chosen
+        });
+        let value = self.next_request;
+        let padding = self.mode.padding;
+        match choice {
+            Some(0) => {
+                self.submit(client, Action::Put { register, value, lease: 0, padding }, scheduler, hosts, recorder)
+            }
+            Some(1) => self.submit(client, Action::Get { register }, scheduler, hosts, recorder),
+            Some(2) => return self.read(client, register, scheduler, hosts, recorder),
+            Some(3) => {
+                let expected = this.guess(register);
+                self.submit(client, Action::CompareAndSet { register, expected, value }, scheduler, hosts, recorder);
+            }
+            Some(4) => self.submit(client, Action::Delete { register }, scheduler, hosts, recorder),
+            Some(5) => self.exchange(client, scheduler, hosts, recorder),
+            _ => {
+                let register = GROUPS[2] + register % plan.registers[2];
+                let lease = this.holding.map_or(0, |holding| holding.lease);
+                self.submit(client, Action::Put { register, value, lease, padding: 0 }, scheduler, hosts, recorder);
+            }
+        }
+        Ok(())
+    }
+
+    fn exchange(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts, recorder: &mut Recorder) {
+        let value = self.next_request;
+        let count = self.workload.registers[1];
+        let this = &mut self.all[client];
+        let mut registers: Vec<Register> = (GROUPS[1]..GROUPS[1] + count).collect();
+        this.chance.shuffle(&mut registers);
+        registers.truncate(usize::try_from(this.chance.between(1, 4)).expect("a few"));
+        let expected: Vec<_> = registers
+            .iter()
+            .filter(|_| this.chance.percent(40))
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .map(|register| (register, this.guess(register)))
+            .collect();
+        let wanted = registers.iter().map(|&register| (register, this.chance.percent(85).then_some(value))).collect();
+        self.submit(client, Action::Exchange { expected, wanted }, scheduler, hosts, recorder);
+    }
+
+    /// Grants itself a lease, keeps it, forgets it, ends it.
+    fn care_for_lease(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts, recorder: &mut Recorder) {
+        if self.workload.weights.attach == 0 {
+            return;
+        }
+        let ttl = self.workload.ttl;
+        let now = scheduler.now();
+        let silent = self.mode.silent;
+        let next_request = self.next_request;
+        let this = &mut self.all[client];
+        let Some(holding) = &mut this.holding else {
+            if this.chance.percent(20) {
+                let lease = self.next_lease;
+                self.next_lease += 1;
+                let milliseconds = this.chance.between(ttl.0, ttl.1);
+                // Most let be heard of them in good time, some late.
+                let quarters = if this.chance.percent(75) { 1 } else { 3 };
+                this.holding = Some(Holding {
+                    lease,
+                    granted_by: next_request,
+                    granted: false,
+                    keep_at: u64::MAX,
+                    pause: milliseconds * MILLISECOND / 4 * quarters,
+                    faithful: this.chance.percent(70),
+                    asks: this.chance.percent(60),
+                });
+                self.grants.insert(lease, now);
+                self.submit(
+                    client,
+                    Action::Grant { lease, ttl_milliseconds: milliseconds },
+                    scheduler,
+                    hosts,
+                    recorder,
+                );
+            }
+            return;
+        };
+        let lease = holding.lease;
+        let asks = holding.asks;
+        if holding.granted && now >= holding.keep_at && holding.faithful && !silent {
+            holding.keep_at = now + holding.pause;
+            return self.keep(client, lease, asks, scheduler, hosts, recorder);
+        }
+        if holding.granted && this.chance.per_mille(10) {
+            this.holding = None;
+            if this.chance.percent(50) {
+                self.submit(client, Action::Revoke { lease }, scheduler, hosts, recorder);
+            }
+        }
+    }
+
+    fn keep(
+        &mut self,
+        client: usize,
+        lease: i64,
+        asks: bool,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) {
+        let Some((id, _)) = self.all[client].home else { return };
+        let asked = scheduler.now();
+        if asks {
+            let kept = self.all[client].chance.percent(80);
+            let waiter = Waiter::Lease { client, lease, asked, kept };
+            let lease = LeaseId(lease);
+            self.post(
+                id,
+                waiter,
+                |tag| if kept { Event::Renew { tag, lease } } else { Event::Remaining { tag, lease } },
+                scheduler,
+                hosts,
+                recorder,
+            );
+        } else if let Some(process) = &mut hosts.host(id).process {
+            process.touched.insert(LeaseId(lease));
+            recorder.coverage().count("signs of life");
+            hosts.wake(id, scheduler);
+        }
+    }
+
+    fn read(
+        &mut self,
+        client: usize,
+        register: Register,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        let Some((id, _)) = self.all[client].home else { return Ok(()) };
+        let request = self.remember(client, StreamId::NONE, Done::Read(register), scheduler);
+        let acknowledged_before = self.acknowledged;
+        recorder.coverage().count("reads asked");
+        if self.sabotage == Some(Sabotage::StaleBarriers) {
+            return self.read_now(id, client, request, register, acknowledged_before, scheduler, hosts, recorder);
+        }
+        self.post(
+            id,
+            Waiter::Read { client, request, register, acknowledged_before },
+            |tag| Event::Barrier { tag },
+            scheduler,
+            hosts,
+            recorder,
+        );
+        Ok(())
+    }
+
+    /// Has a request decided.
+    fn submit(
+        &mut self,
+        client: usize,
+        action: Action,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) {
+        let Some((id, _)) = self.all[client].home else { return };
+        let stream = self.all[client].stream;
+        let number = self.all[client].number;
+        let request = self.remember(client, stream, Done::Request(action.clone()), scheduler);
+        recorder.note_client(client, || format!("asks {id} in {stream:?}: {request} {action:?}"));
+        let bytes = Request { id: request, client: number, action }.encode();
+        recorder.coverage().count("requests asked");
+        let protocol = Registers::ID;
+        let twice = self.sabotage == Some(Sabotage::SubmitTwice);
+        let copy = bytes.clone();
+        self.post(
+            id,
+            Waiter::Request { client, request },
+            |tag| Event::Submit { tag, protocol, client: 0, stream, request: bytes },
+            scheduler,
+            hosts,
+            recorder,
+        );
+        if twice {
+            let waiter = Waiter::Request { client, request };
+            self.post(
+                id,
+                waiter,
+                |tag| Event::Submit { tag, protocol, client: 0, stream, request: copy },
+                scheduler,
+                hosts,
+                recorder,
+            );
+        }
+    }
+
+    fn remember(&mut self, client: usize, stream: StreamId, done: Done, scheduler: &Scheduler) -> RequestId {
+        let request = self.next_request;
+        self.next_request += 1;
+        // Requests of no stream are each a stream of their own.
+        let stream = if stream == StreamId::NONE { 1 << 48 | request } else { stream.0 };
+        let operation = Operation { stream, done, asked: scheduler.now(), answered: None, outcome: Outcome::Unknown };
+        self.history.operations.insert(request, operation);
+        self.all[client].outstanding.insert(request, scheduler.now());
+        request
+    }
+
+    pub(super) fn post(
+        &mut self,
+        id: NodeId,
+        waiter: Waiter,
+        event: impl FnOnce(RequestTag) -> Event,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) {
+        let Some(process) = &mut hosts.host(id).process else { return self.abandoned(&waiter, recorder) };
+        let tag = RequestTag(process.next_tag);
+        process.next_tag += 1;
+        process.waiting.insert(tag, waiter);
+        process.inbox.push(event(tag));
+        hosts.wake(id, scheduler);
+    }
+
+    /// The first client goes to this member and asks for something simple there. Gives the request.
+    pub(super) fn ask_freshly(
+        &mut self,
+        id: NodeId,
+        reads: bool,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        recorder: &mut Recorder,
+    ) -> Result<RequestId, Violation> {
+        let request = self.next_request;
+        self.leave(0, scheduler, hosts);
+        self.all[0].home = Some((id, hosts[&id].life));
+        if reads {
+            self.read(0, GROUPS[0], scheduler, hosts, recorder)?;
+        } else {
+            self.submit(
+                0,
+                Action::Put { register: GROUPS[0], value: request, lease: 0, padding: 0 },
+                scheduler,
+                hosts,
+                recorder,
+            );
+        }
+        Ok(request)
+    }
+
+    /// What a leader that does not wait for its entries to be committed would answer at once.
+    pub(super) fn replied_early(
+        &self,
+        id: NodeId,
+        writes: &[Write<Batch>],
+        hosts: &Hosts,
+    ) -> Vec<(RequestTag, Result<Told, Failure>)> {
+        let Some(process) = &hosts[&id].process else { return Vec::new() };
+        if self.sabotage != Some(Sabotage::ReplyEarly) || !process.waiting.values().any(Waiter::is_request) {
+            return Vec::new();
+        }
+        let mut done = BTreeMap::new();
+        for entry in writes.iter().flat_map(|write| &write.append) {
+            let Body::Command(batch) = &entry.body else { continue };
+            for delta in batch.deltas() {
+                done.extend(Registers::receipt_in(&delta));
+            }
+        }
+        let answers = process.waiting.iter().filter_map(|(tag, waiter)| {
+            let Waiter::Request { request, .. } = waiter else { return None };
+            let reply = Reply { revision: *done.get(request)?, answer: Answer::Done };
+            Some((*tag, Ok(Told::Decided(reply.encode()))))
+        });
+        answers.collect()
+    }
+
+    /// Ends the faults of the clients, which send no new requests from now on.
+    pub(super) fn stop_load(&mut self) {
+        self.mode = ClientMode { resting: true, ..ClientMode::default() };
+    }
+
+    /// Ends the faults of the clients.
+    pub(super) fn reset_mode(&mut self) {
+        self.mode = ClientMode { resting: self.mode.resting, ..ClientMode::default() };
+    }
+
+    pub(super) fn change_mood(&mut self, fault: Fault, scheduler: &mut Scheduler) {
+        match fault {
+            Fault::Burst => {
+                self.mode.bursting = true;
+                (0..self.all.len()).for_each(|client| self.rest(client, scheduler));
+            }
+            Fault::LargeRequests => {
+                let bytes = scheduler.rng().magnitude(64, 4096);
+                self.mode.padding = u32::try_from(bytes).expect("a few thousand bytes");
+            }
+            Fault::Impatience => self.mode.impatient = true,
+            Fault::SlowWatchers => self.mode.slow_watchers = true,
+            Fault::SlowHubs => self.mode.slow_hubs = true,
+            _ => self.mode.silent = true,
+        }
+        let span = scheduler.fault_duration();
+        scheduler.until(span, FaultUndo::ClientMode);
+    }
+
+    /// Schedules the first step of each client.
+    pub(super) fn start_clients(&mut self, scheduler: &mut Scheduler) {
+        for client in 0..self.all.len() {
+            self.wake_client(client, SECOND / 2, scheduler);
+        }
+    }
+}

@@ -1,0 +1,283 @@
+//! Replies to clients: each is checked against the invariants, and recorded.
+
+use node::{Answer as Told, Failure, NodeId, Reason, RequestTag, id_of};
+
+use super::Clients;
+use crate::check::{Done, Outcome};
+use crate::invariants::{EntryEffect, Invariant, Observer, Verdict, clients, ensure, must, violation};
+use crate::registers::{Action, Answer, Register, Registers, Reply, RequestId};
+use crate::world::hosts::Hosts;
+use crate::world::recorder::Recorder;
+use crate::world::scheduler::Scheduler;
+use crate::world::waiter::{Order, Waiter};
+
+impl Clients {
+    /// A member answers one of its clients.
+    pub(in crate::world) fn answered(
+        &mut self,
+        id: NodeId,
+        tag: RequestTag,
+        told: Result<Told, Failure>,
+        scheduler: &mut Scheduler,
+        hosts: &mut Hosts,
+        observer: &Observer,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        let Some(process) = &mut hosts.host(id).process else { return Ok(()) };
+        let waiter = process.waiting.remove(&tag);
+        clients::requests_are_answered_once(id, tag.0, waiter.is_some())?;
+        match waiter {
+            Some(Waiter::Request { client, request }) => {
+                self.decided(id, client, request, told, scheduler, hosts, observer, recorder)
+            }
+            Some(Waiter::Read { client, request, register, acknowledged_before }) => {
+                self.all[client].outstanding.remove(&request);
+                if told.is_ok() {
+                    self.read_now(id, client, request, register, acknowledged_before, scheduler, hosts, recorder)?;
+                }
+                Ok(())
+            }
+            Some(Waiter::Lease { client, lease, asked, kept }) => {
+                self.lease_told(client, lease, asked, kept, &told, recorder)
+            }
+            Some(Waiter::Order(order)) => Self::order_told(order, &told, observer, recorder),
+            None => Ok(()),
+        }
+    }
+
+    fn decided(
+        &mut self,
+        id: NodeId,
+        client: usize,
+        request: RequestId,
+        told: Result<Told, Failure>,
+        scheduler: &mut Scheduler,
+        hosts: &Hosts,
+        observer: &Observer,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        self.all[client].outstanding.remove(&request);
+        let now = scheduler.now();
+        let outcome = match told {
+            Ok(Told::Decided(bytes)) => {
+                let reply = Reply::decode(&bytes).filter(|reply| reply.answer != Answer::Unreadable);
+                let reply =
+                    must(reply.ok_or("unreadable"), Invariant::RepliesCanBeRead, || format!("the one to {request}"))?;
+                self.replied(id, client, request, &reply, scheduler, hosts, observer, recorder)?;
+                Outcome::Replied { revision: reply.revision, answer: reply.answer }
+            }
+            Ok(other) => {
+                return Err(violation(Invariant::RepliesCanBeRead, format!("{request} was answered {other:?}")));
+            }
+            Err(failure) => {
+                recorder.note_client(client, || format!("{request} failed at {id}: {failure}"));
+                let breaks = !matches!(failure, Failure::NotApplied(Reason::OverQuota { .. } | Reason::NoSpace { .. }));
+                self.all[client].broken |= breaks && self.all[client].ordered;
+                if self.all[client].holding.is_some_and(|holding| holding.granted_by == request) {
+                    self.all[client].holding = None;
+                }
+                match failure {
+                    Failure::NotApplied(_) => {
+                        recorder.coverage().count("requests not applied");
+                        clients::not_applied_is_never_applied(request, observer.ledger().receipt(request))?;
+                        if breaks { Outcome::NotApplied } else { Outcome::Refused }
+                    }
+                    Failure::Unknown(_) => {
+                        recorder.coverage().count("requests of unknown outcome");
+                        Outcome::Unknown
+                    }
+                }
+            }
+        };
+        let operation = self.history.operations.get_mut(&request).expect("whatever is asked is remembered");
+        operation.answered = Some(now);
+        operation.outcome = outcome;
+        Ok(())
+    }
+
+    fn replied(
+        &mut self,
+        id: NodeId,
+        client: usize,
+        request: RequestId,
+        reply: &Reply,
+        scheduler: &mut Scheduler,
+        hosts: &Hosts,
+        observer: &Observer,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        recorder.note_client(client, || format!("{request} is answered by {id}: {reply:?}"));
+        clients::replies_are_sent_after_commit(request, reply, observer.ledger())?;
+        let published = hosts.published_revision(id);
+        clients::replies_are_applied_where_they_are_given(id, request, reply, published)?;
+        self.acknowledged = self.acknowledged.max(reply.revision);
+        recorder.coverage().count(match reply.answer {
+            Answer::Done => "requests acknowledged",
+            Answer::Refused => "requests refused",
+            _ => "reads decided",
+        });
+        let Done::Request(action) = self.history.operations[&request].done.clone() else { return Ok(()) };
+        let now = scheduler.now();
+        let this = &mut self.all[client];
+        match (action, reply.answer) {
+            (Action::Put { register, value, .. } | Action::CompareAndSet { register, value, .. }, Answer::Done) => {
+                this.known.insert(register, Some(value));
+            }
+            (Action::Get { register }, Answer::Holds(content)) => {
+                this.known.insert(register, content);
+            }
+            (Action::Grant { .. }, answer) => {
+                if let Some(holding) = this.holding.as_mut().filter(|holding| holding.granted_by == request) {
+                    holding.granted = answer == Answer::Done;
+                    holding.keep_at = now + holding.pause;
+                    self.rest(client, scheduler);
+                }
+            }
+            (Action::Delete { register }, _) => {
+                this.known.insert(register, None);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The barrier is through: reads what the member has published.
+    pub(super) fn read_now(
+        &mut self,
+        id: NodeId,
+        client: usize,
+        request: RequestId,
+        register: Register,
+        acknowledged_before: u64,
+        scheduler: &Scheduler,
+        hosts: &Hosts,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        let now = scheduler.now();
+        let Some(process) = &hosts[&id].process else { return Ok(()) };
+        let revision = process.published.state.revision();
+        let content = Registers::read(&process.published.state, register);
+        clients::reads_after_a_barrier_are_fresh(id, acknowledged_before, revision)?;
+        recorder.coverage().count("reads answered");
+        recorder.note_client(client, || {
+            format!("{request} reads {content:?} from {register} at {id}, revision {revision}")
+        });
+        self.acknowledged = self.acknowledged.max(revision);
+        self.all[client].known.insert(register, content);
+        let operation = self.history.operations.get_mut(&request).expect("whatever is asked is remembered");
+        operation.answered = Some(now);
+        operation.outcome = Outcome::Replied { revision, answer: Answer::Holds(content) };
+        Ok(())
+    }
+
+    fn lease_told(
+        &mut self,
+        client: usize,
+        lease: i64,
+        asked: u64,
+        kept: bool,
+        told: &Result<Told, Failure>,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        let Ok(Told::Lease(found)) = told else { return Ok(()) };
+        recorder.coverage().count("lease questions answered");
+        match found {
+            Some(remaining) => {
+                ensure(
+                    remaining.ttl_milliseconds <= remaining.granted_milliseconds,
+                    Invariant::LeasesHaveNoMoreThanAll,
+                    || format!("lease {lease}: {remaining:?}"),
+                )?;
+                if kept {
+                    self.leases.kept(lease, asked)?;
+                }
+            }
+            None => {
+                self.leases.missed(lease)?;
+                let this = &mut self.all[client];
+                if this.holding.is_some_and(|holding| holding.lease == lease) {
+                    this.holding = None;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// When a lease was asked for.
+    fn asked_for(&self, lease: i64) -> u64 {
+        self.grants.get(&lease).copied().unwrap_or(0)
+    }
+
+    /// Records the jump of a clock, which may shorten leases.
+    pub(in crate::world) fn record_clock_jump(&mut self, now: u64) {
+        self.leases.jumped(now);
+    }
+
+    /// An operator hears what came of an order.
+    fn order_told(order: Order, told: &Result<Told, Failure>, observer: &Observer, recorder: &mut Recorder) -> Verdict {
+        recorder.note("operator", || format!("hears of {order:?}: {told:?}"));
+        match told {
+            Ok(Told::Changed { member }) => {
+                recorder.coverage().count("orders carried out");
+                let ledger = observer.ledger();
+                let now = ledger.membership();
+                let done = match order {
+                    // Once an id was used again, every new member has a higher number than its id.
+                    Order::Add(id) => id_of(*member) == id_of(id) && ledger.ever_belonged(*member),
+                    Order::Promote(id) => ledger.ever_belonged(id),
+                    Order::AddAgain(id) => {
+                        *member != id && id_of(*member) == id_of(id) && ledger.ever_belonged(*member)
+                    }
+                    Order::Remove(id) => !now.contains(id),
+                    Order::Lead => false,
+                };
+                ensure(done, Invariant::OrdersAreCarriedOut, || {
+                    let voters = &now.voters;
+                    let outgoing = &now.outgoing;
+                    format!("{order:?} is said to be carried out, voters are {voters:?}, and half way {outgoing:?}")
+                })
+            }
+            Ok(Told::Led { .. }) => {
+                recorder.coverage().count("transfers carried out");
+                Ok(())
+            }
+            Ok(Told::Refused(_)) => {
+                recorder.coverage().count("orders refused");
+                Ok(())
+            }
+            _ => {
+                recorder.coverage().count("orders that failed");
+                Ok(())
+            }
+        }
+    }
+
+    /// Adds the committed changes to the history.
+    pub(in crate::world) fn complete_history(&mut self, observer: &Observer) {
+        self.history.steps.clone_from(observer.ledger().steps());
+    }
+
+    /// Records that a leader refused a request for lack of space.
+    pub(in crate::world) fn record_refusal(&mut self, at: u64) {
+        self.history.refusals.insert(at);
+    }
+
+    pub(in crate::world) fn note_deeds(&mut self, deeds: Vec<(u64, EntryEffect)>, recorder: &mut Recorder) -> Verdict {
+        for (proposed, deed) in deeds {
+            match deed {
+                EntryEffect::Request(_) => recorder.coverage().count("requests done"),
+                EntryEffect::Ended(lease) => self.leases.ended(lease),
+                EntryEffect::Expired(lease) => {
+                    recorder.coverage().count("leases expired");
+                    recorder.note("ledger", || format!("lease {lease} ran out"));
+                    self.leases.expired(lease, proposed)?;
+                }
+                EntryEffect::Granted { lease, ttl_milliseconds } => {
+                    // The grant was asked for before it was proposed; its client's own time is noted when it is told.
+                    self.leases.granted(lease, ttl_milliseconds, self.asked_for(lease));
+                }
+            }
+        }
+        Ok(())
+    }
+}
