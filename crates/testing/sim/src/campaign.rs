@@ -1,5 +1,4 @@
-//! Many seeds, one after the other, on as many threads as are wanted: what they covered together, and what was found.
-//! It knows no more of a world than how to begin it, and prints nothing.
+//! Campaigns: many seeds that run on several threads, with their combined coverage and failures.
 
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
@@ -10,60 +9,60 @@ use std::time::{Duration, Instant};
 
 use crate::{Coverage, Settings, World};
 
-/// Worlds are deep in places: a state is freed along its tree.
+/// The stack size of a worker thread. A state's tree is dropped recursively.
 const STACK_BYTES: usize = 16 << 20;
 
-/// Which seeds are to be run, and how.
+/// A range of seeds, and the options for running them.
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
     /// The first seed.
     pub from: u64,
-    /// How many.
+    /// The number of seeds.
     pub count: u64,
-    /// On how many threads.
+    /// The number of threads.
     pub jobs: usize,
-    /// No seed is begun after this time.
+    /// No seed starts after this much real time.
     pub limit: Option<Duration>,
-    /// Whether to go on after a finding.
+    /// Whether to continue after a seed fails.
     pub keep_going: bool,
-    /// What is asked of each world.
+    /// The settings of each run.
     pub settings: Settings,
 }
 
-/// A seed that does not end well.
+/// A failed run.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// Which.
+    /// The seed that repeats the failure.
     pub seed: u64,
-    /// What is wrong: an invariant that does not hold and how, or a panic of the code under test.
-    pub what: String,
+    /// The violated invariant with its details, or the panic message.
+    pub description: String,
 }
 
-/// What came of the seeds so far.
+/// The combined result of the seeds so far.
 #[derive(Clone, Debug, Default)]
 pub struct CampaignResult {
-    /// What was covered.
+    /// The coverage of all seeds that passed.
     pub coverage: Coverage,
-    /// How long all worlds together lasted, in their own time.
+    /// The simulated time of all seeds that passed.
     pub simulated: Duration,
-    /// How many seeds came to their end.
+    /// The number of seeds that passed.
     pub seeds: u64,
-    /// What was found.
+    /// The seeds that failed.
     pub findings: Vec<Finding>,
-    /// All seeds below this one were run: where the next run goes on.
+    /// The seed at which a later campaign can continue.
     pub next: u64,
-    /// Depends on everything that happened in every world, but not on their order.
+    /// A hash of the digests of all runs, independent of their order.
     pub digest: u64,
 }
 
 thread_local! {
-    /// The seed that runs on this thread, and what its panic said, if there was one.
+    /// The seed that runs on this thread.
     static RUNNING: RefCell<Option<u64>> = const { RefCell::new(None) };
     static PANICKED: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 impl Campaign {
-    /// Runs all seeds. `progress` hears of the harvest after every seed, and of the seed just run.
+    /// Runs all seeds. After each seed, calls `progress` with that seed and the result so far.
     ///
     /// # Panics
     /// If no thread can be started.
@@ -71,7 +70,7 @@ impl Campaign {
         let begun = Instant::now();
         let end = self.from.saturating_add(self.count);
         let next = AtomicU64::new(self.from);
-        let harvest = Mutex::new(CampaignResult { next: self.from, ..CampaignResult::default() });
+        let result = Mutex::new(CampaignResult { next: self.from, ..CampaignResult::default() });
         let worker = || {
             while self.limit.is_none_or(|limit| begun.elapsed() < limit) {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -79,11 +78,11 @@ impl Campaign {
                     break;
                 }
                 let found = self.run_one(seed);
-                let mut harvest = harvest.lock().unwrap_or_else(PoisonError::into_inner);
-                harvest.take_in(seed, found);
-                progress(seed, &harvest);
-                if !harvest.findings.is_empty() && !self.keep_going {
-                    // Nobody begins another.
+                let mut result = result.lock().unwrap_or_else(PoisonError::into_inner);
+                result.add_run(seed, found);
+                progress(seed, &result);
+                if !result.findings.is_empty() && !self.keep_going {
+                    // Keep all workers from starting another seed.
                     next.store(end, Ordering::Relaxed);
                 }
             }
@@ -94,7 +93,7 @@ impl Campaign {
                 started.expect("a machine that simulates ensembles can start a few threads");
             }
         });
-        harvest.into_inner().unwrap_or_else(PoisonError::into_inner)
+        result.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn run_one(&self, seed: u64) -> Result<crate::Report, String> {
@@ -110,7 +109,7 @@ impl Campaign {
 }
 
 impl CampaignResult {
-    fn take_in(&mut self, seed: u64, found: Result<crate::Report, String>) {
+    fn add_run(&mut self, seed: u64, found: Result<crate::Report, String>) {
         self.next = self.next.max(seed + 1);
         match found {
             Ok(report) => {
@@ -119,19 +118,19 @@ impl CampaignResult {
                 self.digest ^= crate::rng::mix(report.digest ^ seed);
                 self.coverage.merge(&report.coverage);
             }
-            Err(what) => self.findings.push(Finding { seed, what }),
+            Err(description) => self.findings.push(Finding { seed, description }),
         }
     }
 }
 
-/// The code under test asserts its own invariants: such a panic is a finding as well, and needs its seed. `say` hears of
-/// it at once, for a program that was built to abort gets no further.
-pub fn tell_the_seed_of_a_panic(say: fn(&str)) {
+/// Installs a panic hook that adds the seed to a panic of the code under test. The hook calls `say` at once, because a
+/// build that aborts on panic reaches no final report.
+pub fn report_seed_on_panic(say: fn(&str)) {
     let usual = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         let Some(seed) = RUNNING.with_borrow(|running| *running) else { return usual(panic) };
-        let what = format!("the code under test panicked: {panic}").replace('\n', " ");
-        say(&format!("seed {seed}, {what}"));
-        PANICKED.set(Some(what));
+        let description = format!("the code under test panicked: {panic}").replace('\n', " ");
+        say(&format!("seed {seed}, {description}"));
+        PANICKED.set(Some(description));
     }));
 }

@@ -1,5 +1,4 @@
-//! A member's clock: it runs fast or slow, stands still and jumps, while the world's time goes on evenly.
-//! It may not know what anybody uses it for.
+//! A machine's clocks, which can drift, freeze and jump. *True time* is the simulation's own time, in nanoseconds.
 
 use node::Now;
 
@@ -12,7 +11,7 @@ pub const SECOND: u64 = 1_000_000_000;
 /// Nanoseconds in a minute.
 pub const MINUTE: u64 = 60 * SECOND;
 
-/// Where the wall clocks stand when a simulation begins: milliseconds since 1970.
+/// The wall clock at the start of a simulation, in milliseconds since 1970.
 const EPOCH_MILLISECONDS: u64 = 1_700_000_000_000;
 const MILLION: u64 = 1_000_000;
 
@@ -29,23 +28,23 @@ pub struct VirtualClock {
 }
 
 impl VirtualClock {
-    /// The speed of a clock that is right.
+    /// The speed of a clock without drift.
     pub const TRUE_SPEED: u64 = MILLION;
 
-    /// A clock that is right.
+    /// Creates an accurate clock.
     #[must_use]
     pub fn new() -> VirtualClock {
         VirtualClock { anchor: (0, 0), speed: Self::TRUE_SPEED, frozen: false, wall_shift: 0 }
     }
 
-    /// What the clocks show at the true time `at`.
+    /// Reads both clocks at the true time `at`.
     #[must_use]
     pub fn now(&self, at: u64) -> Now {
         let wall = EPOCH_MILLISECONDS + at / MILLISECOND;
         Now { nanoseconds: self.monotonic(at), unix_milliseconds: wall.saturating_add_signed(self.wall_shift) }
     }
 
-    /// The true time, not before `at`, at which the monotonic clock will show `shown`. `None` while it stands still.
+    /// The true time, not before `at`, at which the monotonic clock reaches `shown`. `None` while the clock is frozen.
     #[must_use]
     pub fn when(&self, shown: u64, at: u64) -> Option<u64> {
         if self.frozen {
@@ -56,25 +55,25 @@ impl VirtualClock {
         Some(self.anchor.0.saturating_add(waited).max(at))
     }
 
-    /// The process starts: its monotonic clock begins anew.
+    /// Resets the monotonic clock to 0 for a new process.
     pub fn restart(&mut self, at: u64) {
         self.anchor = (at, 0);
     }
 
-    /// From now on so many microseconds pass here in a true second.
+    /// Sets the speed, in microseconds per true second.
     pub fn set_speed(&mut self, at: u64, speed: u64) {
         assert!(speed > 0, "a clock that stands still is frozen, not slow");
         self.anchor = (at, self.monotonic(at));
         self.speed = speed;
     }
 
-    /// The monotonic clock stands still.
+    /// Stops the monotonic clock.
     pub fn freeze(&mut self, at: u64) {
         self.anchor = (at, self.monotonic(at));
         self.frozen = true;
     }
 
-    /// The monotonic clock goes on from where it stood.
+    /// Resumes the monotonic clock from its frozen value.
     pub fn thaw(&mut self, at: u64) {
         self.anchor = (at, self.monotonic(at));
         self.frozen = false;
@@ -85,7 +84,7 @@ impl VirtualClock {
         self.anchor = (at, self.monotonic(at).saturating_add(nanoseconds));
     }
 
-    /// The wall clock is set.
+    /// Moves the wall clock forward or back.
     pub fn shift_wall(&mut self, milliseconds: i64) {
         self.wall_shift = self.wall_shift.saturating_add(milliseconds);
     }

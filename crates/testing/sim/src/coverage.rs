@@ -1,4 +1,4 @@
-//! Coverage of simulations: counts by name. It decides nothing.
+//! Coverage of simulations: counts of events, faults and invariant checks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,16 +6,16 @@ use std::fmt;
 use crate::fault::Fault;
 use crate::invariants::Invariant;
 
-/// How the ensemble stood when a fault struck.
+/// The state of the ensemble when a fault begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Situation {
-    /// Nobody led.
+    /// No member leads.
     NoLeader,
-    /// Somebody led and had nothing under way.
+    /// The leader has no uncommitted entry.
     Idle,
-    /// Somebody led and had entries under way.
+    /// The leader has uncommitted entries.
     Busy,
-    /// More than one member took itself for the leader.
+    /// Several members act as leaders, in different terms.
     Rivals,
 }
 
@@ -29,7 +29,7 @@ pub struct Coverage {
     invariants: BTreeMap<Invariant, u64>,
 }
 
-/// What must have happened in every run of many seeds: a run without it has shown nothing about it.
+/// The events that must occur in each large campaign. A campaign without one of them has left that path untested.
 const ESSENTIAL: &[&str] = &[
     "damage found by the scrub",
     "damaged segments let go",
@@ -62,32 +62,32 @@ const ESSENTIAL: &[&str] = &[
 ];
 
 impl Coverage {
-    /// What never happened, though it should in every run of many seeds.
+    /// The names of the essential events, the faults and the invariant checks that never occurred.
     #[must_use]
     pub fn never(&self) -> Vec<&'static str> {
         let essential = ESSENTIAL.iter().copied().filter(|name| self.of(name) == 0);
         let faults = Fault::ALL.iter().filter(|fault| self.of_fault(**fault) == 0).map(|fault| fault.name());
-        let looked_at = |invariant: &Invariant| self.invariants.get(invariant).is_some_and(|&count| count > 0);
-        let unseen = Invariant::ALL.iter().filter(|invariant| !looked_at(invariant)).map(|invariant| invariant.name());
+        let checked = |invariant: &Invariant| self.invariants.get(invariant).is_some_and(|&count| count > 0);
+        let unseen = Invariant::ALL.iter().filter(|invariant| !checked(invariant)).map(|invariant| invariant.name());
         essential.chain(faults).chain(unseen).collect()
     }
 
-    /// Counts one.
+    /// Increments a counter.
     pub fn count(&mut self, name: &'static str) {
         self.add(name, 1);
     }
 
-    /// Counts one if it is so; makes the name known in any case.
-    pub fn count_if(&mut self, so: bool, name: &'static str) {
-        self.add(name, u64::from(so));
+    /// Increments a counter if the condition holds. The counter appears in the report in either case.
+    pub fn count_if(&mut self, condition: bool, name: &'static str) {
+        self.add(name, u64::from(condition));
     }
 
-    /// Counts several.
+    /// Adds `count` to a counter.
     pub fn add(&mut self, name: &'static str, count: u64) {
         *self.counts.entry(name).or_default() += count;
     }
 
-    /// Remembers the greatest of several values.
+    /// Records the maximum of the values with this name.
     pub fn greatest(&mut self, name: &'static str, value: u64) {
         let greatest = self.greatest.entry(name).or_default();
         *greatest = value.max(*greatest);
@@ -105,38 +105,38 @@ impl Coverage {
         self.counts.get(name).copied().unwrap_or(0)
     }
 
-    /// How often a fault struck.
+    /// The number of injected faults of one kind.
     #[must_use]
     pub fn of_fault(&self, fault: Fault) -> u64 {
         self.faults.get(&fault).copied().unwrap_or(0)
     }
 
-    /// How many faults struck.
+    /// The number of all injected faults.
     #[must_use]
     pub fn faults(&self) -> u64 {
         self.faults.values().sum()
     }
 
-    /// How many kinds of fault struck at all.
+    /// The number of kinds of fault that were injected.
     #[must_use]
     pub fn fault_kinds(&self) -> usize {
         self.faults.len()
     }
 
-    /// Counts how often invariants were looked at.
-    pub fn looked_at(&mut self, looks: Vec<(Invariant, u64)>) {
-        for (invariant, count) in looks.into_iter().filter(|&(_, count)| count > 0) {
+    /// Adds counts of invariant checks.
+    pub fn add_checks(&mut self, checks: Vec<(Invariant, u64)>) {
+        for (invariant, count) in checks.into_iter().filter(|&(_, count)| count > 0) {
             *self.invariants.entry(invariant).or_default() += count;
         }
     }
 
-    /// How many invariants were looked at, and how often all of them together.
+    /// The number of checked invariants, and the total number of checks.
     #[must_use]
-    pub fn looks(&self) -> (usize, u64) {
+    pub fn checks(&self) -> (usize, u64) {
         (self.invariants.len(), self.invariants.values().sum())
     }
 
-    /// Everything that can happen and everything that must hold, a line for each.
+    /// Lists all faults and invariants, one on each line.
     #[must_use]
     pub fn list() -> String {
         let faults = Fault::ALL.iter().map(|fault| format!("  {:<34}{}\n", fault.name(), fault.meaning()));
@@ -151,7 +151,7 @@ impl Coverage {
         )
     }
 
-    /// Takes in the counts of another simulation.
+    /// Adds the counts of another simulation.
     pub fn merge(&mut self, other: &Coverage) {
         for (&name, &count) in &other.counts {
             self.add(name, count);
@@ -179,8 +179,8 @@ impl fmt::Display for Coverage {
         for (name, value) in &self.greatest {
             writeln!(formatter, "  {value:>12}  {name}")?;
         }
-        let (looked_at, looks) = self.looks();
-        writeln!(formatter, "invariants: {looked_at} of {}, looked at {looks} times", Invariant::ALL.len())?;
+        let (checked, checks) = self.checks();
+        writeln!(formatter, "invariants: {checked} of {}, looked at {checks} times", Invariant::ALL.len())?;
         for (invariant, count) in &self.invariants {
             writeln!(formatter, "  {count:>12}  {}", invariant.name())?;
         }

@@ -1,6 +1,6 @@
-//! A member's disk: its real log and its real snapshots, by the member's own code, over folders in memory that forget
-//! what was not synced; and the log writer in front of it, which takes simulated time. It may not know when anything
-//! happens, only in which order. What goes wrong behind the member's back stands in [`corruption`].
+//! A member's disk: the real log and snapshot code, on in-memory folders that lose unsynced data at a power loss.
+//!
+//! The caller begins and finishes each write, and so decides how long it takes. [`corruption`] has the silent faults.
 
 pub mod corruption;
 
@@ -26,11 +26,11 @@ const OPERATIONS_OF_A_SNAPSHOT: u64 = 16;
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
-    /// It was stopped in an orderly way: what it handed to the log writer is written.
+    /// A graceful stop. All submitted writes complete.
     Stopped,
-    /// It was killed: what it wrote stays in the system's cache, and reaches the disk.
+    /// A kill. Written data stays in the page cache and reaches the disk.
     Killed,
-    /// The power failed: what was not synced is lost in any part.
+    /// A power loss. Any part of the unsynced data may be lost.
     PowerLost,
 }
 
@@ -40,43 +40,42 @@ pub struct Disk {
     snapshot_folder: MemoryStorage,
     writer: Option<LogWriter<MemoryStorage>>,
     snapshots: Option<Snapshots<MemoryStorage>>,
-    /// Waits for the write that is under way.
+    /// Writes that wait for the batch in progress.
     queue: VecDeque<Write<Batch>>,
     under_way: Vec<Write<Batch>>,
-    /// What was under way when a process died or its log failed: a start may find any first part of it.
-    doubtful: Vec<Write<Batch>>,
+    /// The writes in progress when the process died or its log failed. Recovery may find any prefix of them.
+    unacknowledged: Vec<Write<Batch>>,
     saving: Option<SnapshotRequest>,
     record_bytes_max: usize,
     sabotage: Option<Sabotage>,
-    /// Where records surely ended in each segment, by generation.
+    /// The offset up to which each segment is known to hold records, by the segment's generation.
     written: BTreeMap<u64, u64>,
-    /// Where the last acknowledged batch begins in the segment that is written, which is the last in `written`: it shows
-    /// that everything before it had been acknowledged. 0 if nothing was acknowledged yet.
-    shown: u64,
-    /// What cannot be read is all of a file: it comes back as it was.
+    /// The offset of the last acknowledged batch in the active segment, or 0 if there is none. That batch proves to
+    /// recovery that all earlier data was acknowledged.
+    last_batch_offset: u64,
+    /// A whole file is unreadable. Its content is unchanged when the fault ends.
     has_unreadable_file: bool,
 }
 
-/// What came of a write.
+/// The result of a batch of writes.
 pub enum Written {
-    /// All up to this ticket is durable; the writes are handed on to whoever keeps count. Giving back space may have
-    /// failed all the same.
+    /// The writes up to this ticket are durable. Also holds those writes, and the error of the following purge, if any.
     Durable(Ticket, Vec<Write<Batch>>, Option<String>),
-    /// Nothing more is durable: there is no room, and what was begun waits for some.
+    /// The disk is full, and the batch waits for space.
     Waits,
     /// The log failed.
     Failed(String),
 }
 
-/// What a start found.
+/// The result of recovery.
 pub struct Found {
-    /// What consensus begins with.
+    /// The log that Raft starts with. Evicted entries are on disk only.
     pub restored: Recovered<Batch>,
-    /// The same with all entries, as they are read back.
+    /// The same log with the evicted entries read back.
     pub consensus: Recovered<Batch>,
-    /// The state that goes with it.
+    /// The state that the member starts with.
     pub state: State,
-    /// What was wrong, in words.
+    /// A description of each damage that recovery found.
     pub findings: Vec<String>,
 }
 
@@ -91,30 +90,30 @@ impl Disk {
             snapshots: None,
             queue: VecDeque::new(),
             under_way: Vec::new(),
-            doubtful: Vec::new(),
+            unacknowledged: Vec::new(),
             saving: None,
-            // As the member's log writer cuts records.
+            // The real log writer splits records at this size.
             record_bytes_max: usize::try_from(segment_bytes / 8).unwrap_or(usize::MAX),
             sabotage,
             written: BTreeMap::new(),
-            shown: 0,
+            last_batch_offset: 0,
             has_unreadable_file: false,
         }
     }
 
-    /// A copy of the folders, as an image of the machine has them.
+    /// Copies the folders, like a disk image.
     #[must_use]
     pub fn copy(&self) -> Disk {
         let [log_folder, snapshot_folder] = self.handles().map(|folder| folder.fork().kill());
         Disk { log_folder, snapshot_folder, record_bytes_max: self.record_bytes_max, ..Disk::new(0, self.sabotage) }
     }
 
-    /// Tells the log writer of a commit, for the note behind its next write.
+    /// Reports a commit to the log writer, which stores it after its next write.
     pub fn set_committed(&self, committed: LogId) {
         self.writer.iter().for_each(|writer| writer.index().note_commit(committed));
     }
 
-    /// The log writer has been idle for a while, and notes the newest commit.
+    /// Stores the newest commit, as an idle log writer does.
     ///
     /// # Errors
     /// The log failed.
@@ -133,18 +132,18 @@ impl Disk {
         self.queue.push_back(write);
     }
 
-    /// Lets the log writer begin with everything that waits, if it is idle. The first value is true if it began; the
-    /// second is what it (wrongly) acknowledges at once.
+    /// Begins a batch with all queued writes, if the log writer is idle. Returns whether a batch began, and the ticket
+    /// that `Sabotage::AcknowledgeBeforeSync` acknowledges at once.
     pub fn begin(&mut self) -> (bool, Option<Ticket>) {
         if !self.under_way.is_empty() || self.queue.is_empty() || self.writer.is_none() {
             return (false, None);
         }
         self.hand_over();
-        let lie = self.sabotage == Some(Sabotage::AcknowledgeBeforeSync);
-        (true, self.under_way.last().filter(|_| lie).map(|write| write.ticket))
+        let acknowledges_early = self.sabotage == Some(Sabotage::AcknowledgeBeforeSync);
+        (true, self.under_way.last().filter(|_| acknowledges_early).map(|write| write.ticket))
     }
 
-    /// Everything that waits is the log writer's.
+    /// Passes all queued writes to the log writer.
     fn hand_over(&mut self) {
         let writes: Vec<Write<Batch>> = self.queue.drain(..).collect();
         self.under_way.extend(writes.iter().cloned());
@@ -156,7 +155,7 @@ impl Disk {
         }
     }
 
-    /// The log writer is done with what it began, or as much of it as there was room for.
+    /// Writes and syncs as much of the current batch as the disk has space for.
     pub fn finish(&mut self) -> Written {
         let writer = self.writer.as_mut().expect("only an open log is written to");
         let before = writer.place();
@@ -168,7 +167,7 @@ impl Disk {
             Ok(Some(ticket)) => ticket,
             Ok(None) => return Written::Waits,
             Err(why) => {
-                self.doubtful = pieces(std::mem::take(&mut self.under_way), self.record_bytes_max);
+                self.unacknowledged = pieces(std::mem::take(&mut self.under_way), self.record_bytes_max);
                 return Written::Failed(why.to_string());
             }
         };
@@ -181,21 +180,21 @@ impl Disk {
         Written::Durable(ticket, self.under_way.drain(..count).collect(), purge_error)
     }
 
-    /// Reads entries, as the member's thread for that does.
+    /// Reads entries from the log.
     ///
     /// # Errors
-    /// Why the first one cannot be read.
+    /// No process runs, or the first entry cannot be read.
     pub fn fetch(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
         self.writer.as_ref().ok_or("no process runs")?.index().read(&mut self.log_folder.clone(), fetch)
     }
 
-    /// What the log writer tells of a full disk.
+    /// The lack of disk space that the log writer reports.
     #[must_use]
     pub fn shortage(&self) -> Option<DiskShortage> {
         self.writer.as_ref().and_then(LogWriter::shortage)
     }
 
-    /// The log writer looks whether there is room again, with everything in hand that waits.
+    /// Lets the log writer try to reserve space again, and adds the queued writes to a blocked batch.
     ///
     /// # Errors
     /// The log failed.
@@ -208,41 +207,41 @@ impl Disk {
         Ok(())
     }
 
-    /// Begins to write down a snapshot.
-    pub fn begin_snapshot(&mut self, order: SnapshotRequest) {
+    /// Begins to write a snapshot.
+    pub fn begin_snapshot(&mut self, request: SnapshotRequest) {
         assert!(self.saving.is_none(), "a member orders one snapshot at a time");
-        self.saving = Some(order);
+        self.saving = Some(request);
     }
 
-    /// The snapshot is written down, or could not be.
+    /// Completes the snapshot in progress.
     ///
     /// # Errors
-    /// Why it could not be.
+    /// The snapshot cannot be written.
     pub fn finish_snapshot(&mut self) -> Result<SnapshotMeta, String> {
-        let order = self.saving.take().expect("only an ordered snapshot is finished");
+        let request = self.saving.take().expect("only an ordered snapshot is finished");
         let snapshots = self.snapshots.as_mut().expect("only a running process writes snapshots");
-        snapshots.save(&order).map_err(|why| why.to_string())?;
-        Ok(order.meta)
+        snapshots.save(&request).map_err(|why| why.to_string())?;
+        Ok(request.meta)
     }
 
-    /// The snapshot is not written down.
+    /// Discards the snapshot in progress.
     ///
     /// # Errors
-    /// Always.
+    /// Always, so that the caller can treat this like a failed write.
     pub fn abandon_snapshot(&mut self) -> Result<SnapshotMeta, String> {
         self.saving = None;
         Err("given up".into())
     }
 
-    /// The newest snapshot, to be sent: `None` if there is none.
+    /// Opens the newest snapshot for a transfer, if there is one.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The snapshot cannot be read.
     pub fn newest_snapshot(&mut self) -> io::Result<Option<SnapshotFile<MemoryFile>>> {
         self.snapshots.as_mut().map_or(Ok(None), Snapshots::newest_file)
     }
 
-    /// The running process's snapshots, for whoever sends or receives one.
+    /// The snapshot store of the running process.
     ///
     /// # Errors
     /// No process runs.
@@ -260,7 +259,7 @@ impl Disk {
         self.snapshot_folder.fail_next(operation, error);
     }
 
-    /// No operation fails that was to fail next.
+    /// Cancels all injected errors and misdirected writes that have not occurred yet.
     pub fn fail_nothing(&mut self) {
         for folder in [&self.log_folder, &self.snapshot_folder] {
             folder.fail_nothing();
@@ -268,7 +267,7 @@ impl Disk {
         }
     }
 
-    /// Leaves room for so many more bytes in each folder, or lifts the limit.
+    /// Limits the free space of each folder to `bytes`. `None` lifts the limit.
     pub fn set_room(&mut self, bytes: Option<u64>) {
         for folder in [&self.log_folder, &self.snapshot_folder] {
             let length = |name: &String| folder.content(name).map_or(0, |content| content.len() as u64);
@@ -283,44 +282,44 @@ impl Disk {
         !self.under_way.is_empty()
     }
 
-    /// The process ends, perhaps in the middle of a write.
-    pub fn die(&mut self, death: Death, chance: &mut Rng) {
+    /// Ends the process, possibly in the middle of a write.
+    pub fn die(&mut self, death: Death, rng: &mut Rng) {
         if death == Death::Stopped && self.writer.is_some() {
             self.hand_over();
         }
         if let Some(mut writer) = self.writer.take()
             && !self.under_way.is_empty()
         {
-            self.doubtful = pieces(std::mem::take(&mut self.under_way), self.record_bytes_max);
+            self.unacknowledged = pieces(std::mem::take(&mut self.under_way), self.record_bytes_max);
             if death != Death::Stopped {
-                self.log_folder.halt_after(chance.below(OPERATIONS_OF_AN_APPEND));
+                self.log_folder.halt_after(rng.below(OPERATIONS_OF_AN_APPEND));
             }
-            // Whether it got as far as that or not: nobody is left to be told.
+            // The process is dead, so the result has no receiver.
             let _ = writer.flush().and_then(|_| writer.purge_unneeded());
         }
-        if let (Some(mut snapshots), Some(order)) = (self.snapshots.take(), self.saving.take()) {
-            self.snapshot_folder.halt_after(chance.below(OPERATIONS_OF_A_SNAPSHOT));
-            let _ = snapshots.save(&order);
+        if let (Some(mut snapshots), Some(request)) = (self.snapshots.take(), self.saving.take()) {
+            self.snapshot_folder.halt_after(rng.below(OPERATIONS_OF_A_SNAPSHOT));
+            let _ = snapshots.save(&request);
         }
         self.queue.clear();
         self.under_way.clear();
         for folder in [&mut self.log_folder, &mut self.snapshot_folder] {
             *folder = match death {
                 Death::Stopped | Death::Killed => folder.kill(),
-                Death::PowerLost => folder.crash(chance.next()),
+                Death::PowerLost => folder.crash(rng.next()),
             };
         }
     }
 
-    /// The start itself is to be interrupted after so many operations on the log.
+    /// Makes the next recovery halt after this number of operations on the log folder.
     pub fn interrupt_start_after(&mut self, operations: u64) {
         self.log_folder.halt_after(operations);
     }
 
-    /// Does what a member's start does with its folders.
+    /// Recovers the log and the snapshots, as a starting member does.
     ///
     /// # Errors
-    /// What the member would say and end with.
+    /// The error with which the member would exit.
     pub fn recover(&mut self, options: &Options, protocols: &[Arc<dyn Protocol>], salt: u32) -> Result<Found, String> {
         let Recovery { writer, snapshots, consensus, state, findings } =
             recover(&self.log_folder, &self.snapshot_folder, options, protocols, salt)?;
@@ -331,10 +330,10 @@ impl Disk {
         Ok(Found { restored: consensus, consensus: whole, state, findings })
     }
 
-    /// What a start may find beyond what was acknowledged, in order: any first part of it. From now on there is
-    /// nothing of the kind, for what a start has found is acknowledged.
+    /// Takes the writes that were in progress at the last crash, in order. Recovery may have found any prefix of them,
+    /// which counts as acknowledged from then on.
     pub fn take_unacknowledged(&mut self) -> Vec<Write<Batch>> {
-        std::mem::take(&mut self.doubtful)
+        std::mem::take(&mut self.unacknowledged)
     }
 }
 
@@ -349,7 +348,7 @@ fn recover(
     recover_from(log.clone(), snapshots.clone(), options, &name, protocols, salt).map_err(|why| why.to_string())
 }
 
-/// A log with its evicted entries.
+/// Returns `log` with its evicted entries read back from the disk.
 fn read_back(log: &Recovered<Batch>, index: &LogIndex, folder: &MemoryStorage) -> Result<Recovered<Batch>, String> {
     let mut entries = Vec::new();
     let mut next = log.base.last.index.next();
@@ -364,7 +363,7 @@ fn read_back(log: &Recovered<Batch>, index: &LogIndex, folder: &MemoryStorage) -
     Ok(Recovered { evicted: Evicted::default(), evicted_memberships: Vec::new(), entries, ..log.clone() })
 }
 
-/// The writes as records cut them.
+/// Splits writes at the boundaries of their log records.
 fn pieces(writes: Vec<Write<Batch>>, record_bytes_max: usize) -> Vec<Write<Batch>> {
     let records = writes.into_iter().flat_map(|write| encode_records(write, record_bytes_max));
     records.map(|(piece, _)| piece).collect()

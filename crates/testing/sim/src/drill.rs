@@ -1,28 +1,28 @@
-//! The leader is struck at one exact step of a busy world: once for every step, so that no moment of its work in
-//! pipelined batches is left out. Everything else in these worlds goes well. It knows no more of a world than that.
+//! Drills: busy simulations with a single fault, which hits the leader after one exact step. Tests repeat a drill for
+//! consecutive steps, to cover each moment of the leader's pipelined batches.
 
 use std::ops::Range;
 
 use crate::clock::{MILLISECOND, SECOND};
 use crate::{Report, Settings, Violation, World};
 
-/// What happens to the leader.
+/// The fault that hits the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaderFault {
-    /// It is cut off, and another takes its place while it does not know of it.
+    /// The leader is partitioned, and does not learn of its successor.
     Deposed,
-    /// It is killed.
+    /// The leader is killed.
     Killed,
-    /// Its machine loses power.
+    /// The leader's machine loses power.
     Unpowered,
-    /// It stands still, and goes on when another leads.
+    /// The leader is paused, and resumes after another member leads.
     Paused,
-    /// It is asked to step aside.
+    /// The leader is asked to hand over its leadership.
     StepsAside,
 }
 
 impl LeaderFault {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [LeaderFault; 5] = [
         LeaderFault::Deposed,
         LeaderFault::Killed,
@@ -32,38 +32,38 @@ impl LeaderFault {
     ];
 }
 
-/// A blow, and when it falls.
+/// A fault and its moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drill {
-    /// The step after which it falls.
+    /// The step after which the fault is injected.
     pub step: u64,
-    /// What it is.
-    pub blow: LeaderFault,
+    /// The kind of fault.
+    pub fault: LeaderFault,
 }
 
-/// How long such a world is busy, in nanoseconds.
+/// The duration of a drill's load, in nanoseconds.
 pub(crate) const DURATION: u64 = 3 * SECOND;
-/// When there is surely a leader with its hands full, in nanoseconds.
+/// The time by which a leader is elected and under load, in nanoseconds.
 const BUSY: u64 = 1500 * MILLISECOND;
 
-/// The steps of the busy world of a seed that lie within so many milliseconds.
+/// The numbers of the steps within a period of `milliseconds` in which the leader is under load.
 ///
 /// # Errors
-/// The world breaks before any blow falls.
+/// An invariant is violated without any fault.
 pub fn busy_steps(seed: u64, milliseconds: u64) -> Result<Range<u64>, Violation> {
     let mut world = World::new(seed, settings(u64::MAX, LeaderFault::Killed), None);
     let first = world.steps_until(BUSY)?;
     Ok(first..world.steps_until(BUSY + milliseconds * MILLISECOND)?)
 }
 
-/// Runs the busy world of a seed to its end, with a blow after one step.
+/// Runs a drill to its end, with the fault after `step`.
 ///
 /// # Errors
-/// The first invariant that does not hold.
-pub fn run(seed: u64, step: u64, blow: LeaderFault) -> Result<Report, Violation> {
-    World::new(seed, settings(step, blow), None).run()
+/// The first violated invariant.
+pub fn run(seed: u64, step: u64, fault: LeaderFault) -> Result<Report, Violation> {
+    World::new(seed, settings(step, fault), None).run()
 }
 
-fn settings(step: u64, blow: LeaderFault) -> Settings {
-    Settings { drill: Some(Drill { step, blow }), ..Settings::default() }
+fn settings(step: u64, fault: LeaderFault) -> Settings {
+    Settings { drill: Some(Drill { step, fault }), ..Settings::default() }
 }

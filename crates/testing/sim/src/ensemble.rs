@@ -1,5 +1,5 @@
-//! Three real members with real logs, for the simulation of one protocol. The caller drives the time, the requests and the faults.
-//! It knows no protocol. Damaged disks and transfers of snapshots are left to the [`World`](crate::World).
+//! Three real members with real logs, for the simulation of any one protocol. The caller drives the time, the requests
+//! and the faults. Damaged disks and snapshot transfers are left to the [`World`](crate::World).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -26,8 +26,8 @@ struct Machine {
     options: Options,
     disk: Disk,
     process: Option<Process>,
-    /// Counts its processes. An event for an earlier one is dropped.
-    life: u64,
+    /// The number of the current process. An event for an earlier process is dropped.
+    incarnation: u64,
     paused_until: Duration,
     cut_until: Duration,
 }
@@ -49,13 +49,13 @@ enum Due {
     Reconnect,
 }
 
-/// The members, and the events on their way. The same seed and the same calls give the same run.
+/// The members and their pending events. The same seed and the same calls give the same run.
 pub struct Ensemble {
     now: Duration,
     rng: Rng,
     protocols: Vec<Arc<dyn Protocol>>,
     machines: BTreeMap<NodeId, Machine>,
-    /// By time and number, each with its member and that member's life.
+    /// By due time and sequence number, each with its member and that member's incarnation.
     queue: BTreeMap<(Duration, u64), (NodeId, u64, Due)>,
     numbered: u64,
     /// The last arrival in each direction. Messages keep their order.
@@ -95,7 +95,7 @@ fn machine(id: NodeId) -> Machine {
         limits,
     };
     let disk = Disk::new(limits.segment_bytes, None);
-    Machine { options, disk, process: None, life: 0, paused_until: Duration::ZERO, cut_until: Duration::ZERO }
+    Machine { options, disk, process: None, incarnation: 0, paused_until: Duration::ZERO, cut_until: Duration::ZERO }
 }
 
 impl Ensemble {
@@ -116,13 +116,13 @@ impl Ensemble {
         ensemble
     }
 
-    /// The committed state of a member, as far as it knows. `None` while it is dead.
+    /// The state that a member has published. `None` while the member is down.
     #[must_use]
     pub fn published(&self, id: NodeId) -> Option<&Published> {
         self.machines[&id].process.as_ref().map(|process| &process.published)
     }
 
-    /// The term in which a member takes itself for the leader. It may have a successor.
+    /// The term in which a member acts as the leader. The member may already have a successor.
     #[must_use]
     pub fn led_term(&self, id: NodeId) -> Option<u64> {
         self.machines[&id].process.as_ref()?.led_term
@@ -146,7 +146,7 @@ impl Ensemble {
         let machine = self.machines.get_mut(&id).expect("it is a member");
         if machine.process.take().is_some() {
             machine.disk.die(Death::Killed, &mut self.rng);
-            machine.life += 1;
+            machine.incarnation += 1;
             machine.paused_until = self.now;
             others(id).for_each(|peer| self.disconnect(peer, id));
             self.at(self.now + time, id, Due::Start);
@@ -181,14 +181,14 @@ impl Ensemble {
     pub fn advance(&mut self, now: Duration) {
         self.now = now;
         while let Some(next) = self.queue.first_entry().filter(|next| next.key().0 <= now) {
-            let (id, life, due) = next.remove();
+            let (id, incarnation, due) = next.remove();
             let machine = self.machine(id);
             let event = match due {
                 Due::Reconnect => {
                     self.connect(id);
                     continue;
                 }
-                _ if machine.life != life => continue,
+                _ if machine.incarnation != incarnation => continue,
                 Due::Start => {
                     self.start(id);
                     continue;
@@ -306,7 +306,7 @@ impl Ensemble {
 
     fn at(&mut self, time: Duration, id: NodeId, due: Due) {
         self.numbered += 1;
-        self.queue.insert((time, self.numbered), (id, self.machines[&id].life, due));
+        self.queue.insert((time, self.numbered), (id, self.machines[&id].incarnation, due));
     }
 
     fn machine(&mut self, id: NodeId) -> &mut Machine {

@@ -1,4 +1,4 @@
-//! Every kind of fault, by name. What each one does stands in `world::faults`.
+//! The list of all kinds of fault. `world::faults` injects them, and `--list` prints their doc comments.
 
 /// Declares the kinds, so that the list of all cannot miss one.
 macro_rules! faults {
@@ -13,7 +13,7 @@ macro_rules! faults {
             /// All kinds.
             pub const ALL: &'static [Fault] = &[$(Fault::$kind,)+];
 
-            /// The kind's name, for people.
+            /// The name in reports.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self {
@@ -21,7 +21,7 @@ macro_rules! faults {
                 }
             }
 
-            /// What it does, in a sentence.
+            /// The fault's effect, as a sentence.
             #[must_use]
             pub fn meaning(self) -> &'static str {
                 match self {
@@ -33,11 +33,11 @@ macro_rules! faults {
 }
 
 faults! {
-    /// A connection becomes slow to deliver.
+    /// A connection has a high latency.
     Delay = "delay",
-    /// A connection delivers now sooner, now later.
+    /// The latency of a connection varies widely.
     Jitter = "jitter",
-    /// A connection carries few bytes a second.
+    /// A connection has a low bandwidth.
     SlowLink = "slow link",
     /// Entries fall behind votes and heartbeats.
     SlowBulk = "bulk lane behind control lane",
@@ -51,31 +51,31 @@ faults! {
     HalfOpen = "half-open connection",
     /// All connections break at once.
     ResetAll = "all connections reset",
-    /// No connection can be made anew for a while.
+    /// A connection breaks, and reconnects are refused for a while.
     Refuse = "connections refused",
     /// One member is cut off.
     Isolate = "member isolated",
     /// The leader is cut off.
     IsolateLeader = "leader isolated",
-    /// The members fall into two parts.
+    /// The members are partitioned into two groups.
     Split = "ensemble split",
     /// One direction between two members is blocked.
     OneWay = "one-way block",
-    /// One member hears nobody.
+    /// All messages to one member are blocked.
     Deaf = "member deaf",
-    /// Nobody hears one member.
+    /// All messages from one member are blocked.
     Mute = "member mute",
-    /// Nobody hears the leader.
+    /// All messages from the leader are blocked.
     MuteLeader = "leader mute",
-    /// Two members do not hear each other, but everybody else.
+    /// Two members cannot reach each other, but reach all others.
     Partial = "partial partition",
-    /// Two parts that only one member reaches both of.
+    /// The members are partitioned into two groups, and one member reaches both.
     Bridge = "bridge partition",
     /// A connection is blocked and opened again and again.
     Flapping = "flapping link",
-    /// Nobody hears anybody.
+    /// All messages are blocked.
     Blackout = "blackout",
-    /// Consensus messages are lost on a standing connection.
+    /// Consensus messages are lost on an open connection.
     Drop = "messages dropped",
     /// Consensus messages arrive twice.
     Double = "messages doubled",
@@ -85,11 +85,11 @@ faults! {
     Replay = "messages replayed",
     /// Bits of a message change on the wire.
     Corrupt = "bytes corrupted on the wire",
-    /// A bit of a follower's state changes.
+    /// A bit flips in a member's in-memory state.
     BitFlip = "bit flipped in a follower's state",
     /// A member is added, and votes as soon as it is caught up.
     AddMember = "member added",
-    /// A learner is added that stays one.
+    /// A learner is added without automatic promotion.
     AddLearner = "learner added",
     /// A learner is promoted.
     Promote = "learner promoted",
@@ -101,7 +101,7 @@ faults! {
     Replace = "member lost and replaced",
     /// Two operators change the membership at once.
     TwoOperators = "two operators at once",
-    /// An operator orders another leader.
+    /// An operator transfers the leadership.
     Lead = "leadership ordered elsewhere",
     /// A process is killed.
     Kill = "kill",
@@ -125,19 +125,19 @@ faults! {
     KillInStart = "kill during the start",
     /// One process after the other is restarted.
     RollingRestart = "rolling restart",
-    /// A process is stopped in an orderly way, and started again.
+    /// A process is stopped gracefully, and restarted.
     Stop = "orderly stop",
-    /// A killed process stays away for long.
+    /// A killed process stays down for 5 to 20 seconds.
     LongAbsence = "long absence",
-    /// A process stands still for less than an election timeout.
+    /// A process is paused for less than an election timeout.
     ShortPause = "short pause",
-    /// A process stands still for longer than an election timeout.
+    /// A process is paused for longer than an election timeout.
     LongPause = "long pause",
-    /// The leader stands still.
+    /// The leader is paused.
     PauseLeader = "pause of the leader",
-    /// All processes stand still.
+    /// All processes are paused.
     PauseAll = "pause of all",
-    /// A process gets its turns late.
+    /// The event loop of a process is scheduled late.
     Sluggish = "sluggish process",
     /// Syncs are slow.
     SlowSync = "slow sync",
@@ -147,7 +147,7 @@ faults! {
     StuckSync = "stuck sync",
     /// A write fails.
     WriteError = "write error",
-    /// A sync fails, and what it should have written is gone.
+    /// A sync fails, and the unsynced data is lost.
     SyncError = "sync error",
     /// A snapshot cannot be written.
     SnapshotError = "snapshot error",
@@ -155,15 +155,15 @@ faults! {
     RotInLog = "rot in the log",
     /// Bits of a snapshot change on its member's disk.
     RotInSnapshot = "rot in a snapshot",
-    /// A write is acknowledged, and the disk never did it.
+    /// The disk acknowledges a write but never stores it.
     LostWrite = "acknowledged write lost",
-    /// A write is acknowledged, and stands somewhere else in the same folder.
+    /// The disk acknowledges a write but stores it elsewhere in the same folder.
     MisdirectedWrite = "misdirected write",
     /// One read of a file fails.
     ReadError = "read error",
-    /// Sectors cannot be read for a while, and are then found again or replaced by empty ones.
+    /// Sectors are unreadable for a while, and then return with their old content or with zeros.
     LostSectors = "unreadable sectors",
-    /// The connections that snapshots travel on break again and again.
+    /// The connections of snapshot transfers break repeatedly.
     BrokenTransfers = "broken transfers",
     /// A disk is full.
     DiskFull = "disk full",
@@ -175,32 +175,32 @@ faults! {
     WallAhead = "wall clock set ahead",
     /// A wall clock is set back.
     WallBack = "wall clock set back",
-    /// A monotonic clock stands still.
+    /// A monotonic clock stops for a while.
     ClockFreeze = "clock freeze",
-    /// The leader is asked to step aside.
+    /// The leader is asked to hand over its leadership.
     StepAside = "step aside",
-    /// Clients ask much more than usual.
+    /// Clients send many more requests than usual.
     Burst = "burst of requests",
     /// Clients send large requests.
     LargeRequests = "large requests",
-    /// Clients give up waiting early and go to another member.
+    /// Clients time out early and reconnect.
     Impatience = "impatient clients",
-    /// Clients that hold leases fall silent.
+    /// Clients stop sending keepalives for their leases.
     Silence = "silent lease holders",
-    /// Watchers read so late that they lose their place.
+    /// Watchers poll so rarely that their mailboxes overflow.
     SlowWatchers = "slow watchers",
-    /// Members tell their watchers late.
+    /// Members dispatch changes to their watchers late.
     SlowHubs = "late watch hubs",
 }
 
 impl Fault {
-    /// Whether it breaks the promise that a standing connection gives.
+    /// Whether the fault loses, duplicates or reorders messages on an open connection, which TCP never does.
     #[must_use]
     pub fn is_harsh(self) -> bool {
         matches!(self, Fault::Drop | Fault::Double | Fault::Reorder | Fault::Replay)
     }
 
-    /// Whether it needs machines beyond those of the members there are.
+    /// Whether the fault needs spare machines for new members.
     #[must_use]
     pub fn needs_spares(self) -> bool {
         matches!(self, Fault::AddMember | Fault::AddLearner | Fault::Replace | Fault::TwoOperators)

@@ -1,17 +1,19 @@
-//! The admission of a member that dials. It follows that of `node`'s transport, which needs sockets.
+//! The peer handshake without sockets. It mirrors the admission rules of the transport in `node`.
+//!
+//! A member's *number* identifies one data folder, while its ID can be reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use member::initial_revision::{differ, is_mark};
 use node::{Event, NodeId, PeerKind, Peers};
 
-/// What the dialler says.
+/// The first message of the member that dials.
 #[derive(Clone, Copy)]
 pub(crate) struct Greeting {
     pub(crate) from: NodeId,
     pub(crate) folder: u64,
     pub(crate) ensemble_id: u64,
-    /// The number that it looks for at this address.
+    /// The member number that the dialler expects at this address.
     pub(crate) to: NodeId,
 }
 
@@ -21,7 +23,7 @@ pub(crate) struct Receiver<'a> {
     pub(crate) peers: &'a Peers,
     /// Peers that were added after `peers`, and have dialled.
     pub(crate) guests: &'a mut BTreeSet<NodeId>,
-    /// The folders of the peers that it has met.
+    /// The identity of each peer's data folder, from the first handshake with that peer.
     pub(crate) known: &'a mut BTreeMap<NodeId, u64>,
     pub(crate) inbox: &'a mut Vec<Event>,
 }
@@ -63,7 +65,7 @@ impl Receiver<'_> {
 }
 
 impl Refusal {
-    /// What the dialler hears of it.
+    /// The events that the refused dialler receives.
     pub(crate) fn events(&self, peer: NodeId) -> Vec<Event> {
         match self {
             Refusal::Removed => vec![Event::Removed { by: peer }],

@@ -1,15 +1,18 @@
 //! Deterministic simulation of a whole ensemble (development only).
 //!
-//! A [`World`] holds three or five real members (`node::Member`, with real logs over disks in memory), a
-//! network, clocks and clients, all in one thread and all grown from one seed: the same seed gives the same run, to the
-//! last byte. Faults strike; after every step the [`invariants`] must hold; then everything is healed and the ensemble
-//! must converge and serve; at last what clients remember is judged by the checkers in [`check`].
+//! A [`World`] runs three or five real members (`node::Member`, with real logs on in-memory disks) with a simulated
+//! network, clocks and clients, all in one thread. The same seed gives the same run. A run has three phases:
 //!
-//! `cargo xtask sim --help` says how to run many seeds, or one with a trace; [`campaign`] does it.
+//! 1. Random faults are injected under load. The [`invariants`] must hold after every step.
+//! 2. All faults end. The ensemble must converge and serve requests.
+//! 3. The checkers in [`check`] verify the clients' history.
 //!
-//! # What it does not know
-//! No real protocol ([`registers`] stands for all of them), no socket, no file, no clock of the machine. It replaces the
-//! member's shell and keeps the member: what is wrong in the shell is not found here.
+//! [`campaign`] runs many seeds: see `cargo xtask sim --help`. [`joining`], [`neighbours`], [`recovery`] and
+//! [`ensemble`] are smaller simulations, each for one topic.
+//!
+//! # Limits
+//! A run must not use a socket, a file or the machine's clock. [`registers`] replaces the real protocols. The simulator
+//! also replaces the threads and the transport of `node`, so it cannot find their bugs.
 
 pub mod campaign;
 pub mod check;
@@ -38,10 +41,10 @@ pub use plan::Settings;
 pub use sabotage::Sabotage;
 pub use world::{Report, Trace, World};
 
-/// Runs the world of a seed to its end.
+/// Runs the simulation of a seed to its end.
 ///
 /// # Errors
-/// The first invariant that does not hold.
+/// The first violated invariant.
 pub fn run(seed: u64, settings: Settings) -> Result<Report, Violation> {
     World::new(seed, settings, None).run()
 }

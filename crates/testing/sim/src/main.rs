@@ -1,4 +1,4 @@
-//! Runs simulations: many seeds, or one with a trace. It knows no more of a world than how to begin it.
+//! The simulator's command line: runs many seeds, or one seed with a trace.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -33,14 +33,14 @@ Prints what was covered, and at last one line that begins with \"summary\", for 
 violated, after saying how to repeat it; and after 100 seeds or more in which something never happened that should have.
 ";
 
-/// In so many seeds everything must happen that can; a run in which something did not counts as failed.
+/// A campaign with at least this number of seeds fails if an essential event never occurs.
 const SEEDS_TO_SEE_ALL: u64 = 100;
-/// Steps of one seed of partitions.
+/// The number of steps for each seed of `--partitions`.
 const PARTITION_STEPS: usize = 2000;
-/// How often a long run says how far it is.
-const SAY_EVERY: Duration = Duration::from_secs(60);
+/// The interval between progress lines.
+const PROGRESS_EVERY: Duration = Duration::from_secs(60);
 
-/// What is simulated.
+/// The simulation to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Ensemble,
@@ -49,7 +49,7 @@ enum Kind {
     Partitions,
 }
 
-/// What the command line asks for.
+/// The parsed command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Flags {
     world: Kind,
@@ -84,7 +84,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(problem) => {
-            // Nobody is left to be told if even this fails.
+            // An error of stderr cannot be reported.
             let _ = writeln!(io::stderr(), "{problem}");
             ExitCode::from(2)
         }
@@ -237,11 +237,24 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
         let number = value.parse::<u64>().map_err(|_| format!("{name} {value}: not a number"))?;
         match name.as_str() {
             "--seeds" => flags.count = number,
-            "--joins" => (flags.world, flags.count) = (Kind::Joins, number),
-            "--neighbours" => (flags.world, flags.count) = (Kind::Neighbours, number),
-            "--partitions" => (flags.world, flags.count) = (Kind::Partitions, number),
+            "--joins" => {
+                flags.world = Kind::Joins;
+                flags.count = number;
+            }
+            "--neighbours" => {
+                flags.world = Kind::Neighbours;
+                flags.count = number;
+            }
+            "--partitions" => {
+                flags.world = Kind::Partitions;
+                flags.count = number;
+            }
             "--from" => flags.from = number,
-            "--seed" => (flags.from, flags.count, flags.alone) = (number, 1, true),
+            "--seed" => {
+                flags.from = number;
+                flags.count = 1;
+                flags.alone = true;
+            }
             "--jobs" => flags.jobs = usize::try_from(number).unwrap_or(usize::MAX).clamp(1, 256),
             "--minutes" => flags.minutes = Some(number),
             "--simulate" => flags.seconds = Some(number),
@@ -254,9 +267,9 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
     Ok(flags)
 }
 
-/// Runs what is wished for. False if something was violated.
+/// Runs the main simulation. Returns false if a seed fails or the coverage is incomplete.
 fn run(flags: Flags) -> io::Result<bool> {
-    campaign::tell_the_seed_of_a_panic(print_line);
+    campaign::report_seed_on_panic(print_line);
     let settings = Settings { duration: flags.seconds.map(|seconds| seconds * 1_000_000_000), ..Settings::default() };
     if flags.trace {
         return trace(flags.from, settings, flags.seconds);
@@ -270,20 +283,20 @@ fn run(flags: Flags) -> io::Result<bool> {
         settings,
     };
     let begun = Instant::now();
-    let said = Mutex::new(begun);
-    let harvest = campaign.run(&|seed, harvest| {
-        let Ok(mut said) = said.lock() else { return };
-        if let Some(finding) = harvest.findings.last().filter(|finding| finding.seed == seed) {
+    let last_printed = Mutex::new(begun);
+    let result = campaign.run(&|seed, result| {
+        let Ok(mut last_printed) = last_printed.lock() else { return };
+        if let Some(finding) = result.findings.last().filter(|finding| finding.seed == seed) {
             print_line(&describe(finding, flags.seconds));
-        } else if said.elapsed() >= SAY_EVERY {
-            *said = Instant::now();
-            print_line(&format!("... {}", sum(harvest, flags.from, begun.elapsed())));
+        } else if last_printed.elapsed() >= PROGRESS_EVERY {
+            *last_printed = Instant::now();
+            print_line(&format!("... {}", summary(result, flags.from, begun.elapsed())));
         }
     });
-    report(&harvest, flags, begun.elapsed())
+    report(&result, flags, begun.elapsed())
 }
 
-/// One seed, with everything that happens. False if something was violated.
+/// Runs one seed and prints its trace. Returns false if an invariant is violated.
 fn trace(seed: u64, settings: Settings, seconds: Option<u64>) -> io::Result<bool> {
     let mut world = World::new(seed, settings, Some(Box::new(print_line)));
     match world.run() {
@@ -294,42 +307,42 @@ fn trace(seed: u64, settings: Settings, seconds: Option<u64>) -> io::Result<bool
         }
         Err(violation) => {
             let at = Duration::from_nanos(world.now());
-            let what = format!("after {at:.3?}: {violation}");
-            say(&format!("{}\n", describe(&Finding { seed, what }, seconds)))?;
+            let description = format!("after {at:.3?}: {violation}");
+            say(&format!("{}\n", describe(&Finding { seed, description }, seconds)))?;
             Ok(false)
         }
     }
 }
 
-fn report(harvest: &CampaignResult, flags: Flags, took: Duration) -> io::Result<bool> {
-    say(&format!("{}", harvest.coverage))?;
-    for finding in &harvest.findings {
+fn report(result: &CampaignResult, flags: Flags, took: Duration) -> io::Result<bool> {
+    say(&format!("{}", result.coverage))?;
+    for finding in &result.findings {
         say(&format!("{}\n", describe(finding, flags.seconds)))?;
     }
-    let never = harvest.coverage.never();
-    let vacuous = harvest.seeds >= SEEDS_TO_SEE_ALL && !never.is_empty();
+    let never = result.coverage.never();
+    let vacuous = result.seeds >= SEEDS_TO_SEE_ALL && !never.is_empty();
     if vacuous {
         say(&format!("the run proves little, for these never happened: {}\n", never.join(", ")))?;
     }
-    if harvest.seeds == 0 {
+    if result.seeds == 0 {
         say("no seed came to its end\n")?;
     }
-    say(&format!("{}\n", sum(harvest, flags.from, took)))?;
-    Ok(harvest.findings.is_empty() && !vacuous && harvest.seeds > 0)
+    say(&format!("{}\n", summary(result, flags.from, took)))?;
+    Ok(result.findings.is_empty() && !vacuous && result.seeds > 0)
 }
 
-/// One line for programs.
-fn sum(harvest: &CampaignResult, from: u64, took: Duration) -> String {
-    let CampaignResult { coverage, simulated, seeds, findings, next, digest } = harvest;
+/// The machine-readable summary line.
+fn summary(result: &CampaignResult, from: u64, took: Duration) -> String {
+    let CampaignResult { coverage, simulated, seeds, findings, next, digest } = result;
     let hours = simulated.as_secs_f64() / 3600.0;
     let faults = coverage.faults();
     let kinds = Fault::ALL.len();
     let steps = coverage.of("steps");
-    let (looked_at, looks) = coverage.looks();
+    let (checked, checks) = coverage.checks();
     let all = Invariant::ALL.len();
     format!(
         "summary from={from} next={next} seeds={seeds} violations={} hours={hours:.2} steps={steps} \
-         faults={faults} fault_kinds={}/{kinds} invariants={looked_at}/{all} looks={looks} digest={digest:016x} seconds={:.0}",
+         faults={faults} fault_kinds={}/{kinds} invariants={checked}/{all} looks={checks} digest={digest:016x} seconds={:.0}",
         findings.len(),
         coverage.fault_kinds(),
         took.as_secs_f64(),
@@ -337,13 +350,13 @@ fn sum(harvest: &CampaignResult, from: u64, took: Duration) -> String {
 }
 
 fn describe(finding: &Finding, seconds: Option<u64>) -> String {
-    let Finding { seed, what } = finding;
+    let Finding { seed, description } = finding;
     let seconds = seconds.map(|seconds| format!(" --simulate {seconds}")).unwrap_or_default();
-    format!("seed {seed}, {what}\nrepeat it with: cargo xtask sim --seed {seed}{seconds} --trace")
+    format!("seed {seed}, {description}\nrepeat it with: cargo xtask sim --seed {seed}{seconds} --trace")
 }
 
 fn print_line(line: &str) {
-    // Whoever closes the output has seen enough.
+    // A closed pipe, as with `head`, is not an error.
     let _ = writeln!(io::stdout(), "{line}");
 }
 

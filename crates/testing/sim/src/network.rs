@@ -1,10 +1,9 @@
-//! The network between members: connections that come and go, lanes that keep their order, ways that are slow, blocked
-//! or lossy. It may not know what the messages mean beyond their lane and size, and it keeps no time of its own: it
-//! says when something is to happen, and the world calls it then.
+//! The simulated network between members. It has no clock: it returns arrival times, and the caller schedules them.
 //!
-//! The promise of a standing connection (it stands for two TCP connections, one for each lane): within one lane nothing
-//! is lost, doubled or reordered. A blocked way holds messages back; they arrive when it is open again, or are lost
-//! when the connection breaks. A *harsh* way breaks this promise for consensus messages, which must survive it.
+//! A connection models two TCP connections, called *lanes*: one for control messages and one for bulk data. A lane
+//! never loses, duplicates or reorders a message. A blocked direction holds messages until it is unblocked, and loses
+//! them if the connection breaks. A *harsh* direction drops these guarantees for Raft messages, which must tolerate
+//! that.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,45 +28,45 @@ pub fn pair(one: NodeId, other: NodeId) -> Pair {
     (one.min(other), one.max(other))
 }
 
-/// When messages of a lane can be taken off again.
+/// A scheduled arrival of messages on a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// The true time.
+    /// The arrival time, in simulated nanoseconds.
     pub at: u64,
     /// The direction.
-    pub way: Direction,
+    pub direction: Direction,
     /// The lane.
     pub lane: Lane,
-    /// The connection they are on.
+    /// The number of the connection that carries the messages.
     pub generation: u64,
 }
 
-/// What becomes of a message that was sent.
+/// The result of sending a message.
 pub enum Sent {
-    /// There is no connection, or it was dropped on a harsh way.
+    /// There is no connection, or the message was dropped.
     Lost,
-    /// It is on its lane.
+    /// The message is queued on its lane.
     OnLane(Due),
-    /// It goes its own way, perhaps more than once: each copy with the time of its arrival.
+    /// The message bypasses its lane. Holds one or more copies, each with its arrival time.
     Loose(Vec<(u64, PeerMessage)>),
 }
 
-/// What a way does to messages for the time being.
+/// The current latency, bandwidth and reliability of a direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conditions {
     /// The least time a message takes, in nanoseconds.
     pub delay: u64,
-    /// What may come on top of it.
+    /// The longest random extra delay, in nanoseconds.
     pub jitter: u64,
-    /// What comes on top of it in each lane.
+    /// The fixed extra delay of each lane, in nanoseconds.
     pub lane_delay: [u64; 2],
-    /// Bytes per second, if that matters.
+    /// The limit in bytes per second, if there is one.
     pub bandwidth: Option<u64>,
-    /// What happens to consensus messages, if the promise is broken.
+    /// The fault rates for Raft messages, if the direction is harsh.
     pub harsh: Option<LinkFaults>,
 }
 
-/// How a way breaks its promise, in messages of a thousand.
+/// The fault rates of a harsh direction, per thousand messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LinkFaults {
     /// Dropped.
@@ -76,13 +75,13 @@ pub struct LinkFaults {
     pub double: u64,
     /// Delivered out of order.
     pub reorder: u64,
-    /// Delivered again many seconds later, on whatever connection stands then.
+    /// Delivered again many seconds later, even on a later connection.
     pub replay: u64,
 }
 
 struct OneWay {
     conditions: Conditions,
-    /// How many things block it, and since when anything does.
+    /// The number of faults that block this direction.
     blocks: u32,
     blocked_since: u64,
     lanes: [Queue; 2],
@@ -100,16 +99,16 @@ struct Connection {
     generation: u64,
     up: bool,
     refused_until: u64,
-    /// The pause before the next attempt.
+    /// The backoff before the next connection attempt, in nanoseconds.
     pause: u64,
 }
 
-/// All ways and connections of an ensemble.
+/// All directions and connections of an ensemble.
 pub struct Network {
-    ways: BTreeMap<Direction, OneWay>,
+    directions: BTreeMap<Direction, OneWay>,
     connections: BTreeMap<Pair, Connection>,
     normal: Conditions,
-    chance: Rng,
+    rng: Rng,
     /// A lane that holds more bytes than this loses its connection.
     queue_bytes: u64,
     lossy: bool,
@@ -121,27 +120,34 @@ impl Network {
 
     /// A network without connections.
     #[must_use]
-    pub fn new(members: &[NodeId], normal: Conditions, queue_bytes: u64, chance: Rng) -> Network {
-        let mut network =
-            Network { ways: BTreeMap::new(), connections: BTreeMap::new(), normal, chance, queue_bytes, lossy: false };
+    pub fn new(members: &[NodeId], normal: Conditions, queue_bytes: u64, rng: Rng) -> Network {
+        let mut network = Network {
+            directions: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            normal,
+            rng,
+            queue_bytes,
+            lossy: false,
+        };
         for (place, &member) in members.iter().enumerate() {
             network.add(member, &members[..place]);
         }
         network
     }
 
-    /// There is another machine beside these.
+    /// Adds a machine, with a link to each of `others`.
     pub fn add(&mut self, member: NodeId, others: &[NodeId]) {
         for &other in others {
-            for way in [(member, other), (other, member)] {
+            for direction in [(member, other), (other, member)] {
                 let lanes = Default::default();
-                self.ways.insert(way, OneWay { conditions: self.normal, blocks: 0, blocked_since: 0, lanes });
+                self.directions
+                    .insert(direction, OneWay { conditions: self.normal, blocks: 0, blocked_since: 0, lanes });
             }
             self.connections.entry(pair(member, other)).or_default();
         }
     }
 
-    /// From now on lanes lose messages, which no network of this kind does.
+    /// Makes lanes lose messages, for `Sabotage::LossyLanes`.
     pub fn sabotage_lanes(&mut self) {
         self.lossy = true;
     }
@@ -149,27 +155,27 @@ impl Network {
     /// Every direction.
     #[must_use]
     pub fn directions(&self) -> Vec<Direction> {
-        self.ways.keys().copied().collect()
+        self.directions.keys().copied().collect()
     }
 
-    /// Every connection, standing or not.
+    /// Every pair of machines, connected or not.
     #[must_use]
     pub fn pairs(&self) -> Vec<Pair> {
         self.connections.keys().copied().collect()
     }
 
-    /// What a direction does at present, to be changed.
-    pub fn conditions(&mut self, way: Direction) -> &mut Conditions {
-        &mut self.way(way).conditions
+    /// The current conditions of a direction.
+    pub fn conditions(&mut self, direction: Direction) -> &mut Conditions {
+        &mut self.direction(direction).conditions
     }
 
-    /// What every direction does when nothing is wrong.
+    /// The conditions of a direction without a fault.
     #[must_use]
     pub fn normal(&self) -> Conditions {
         self.normal
     }
 
-    /// The number of the connection, if it stands.
+    /// The number of the pair's connection, if it is open. Each reconnect raises the number.
     #[must_use]
     pub fn generation_of(&self, pair: Pair) -> Option<u64> {
         let connection = &self.connections[&pair];
@@ -177,45 +183,45 @@ impl Network {
     }
 
     /// Takes a message from its sender.
-    pub fn send(&mut self, now: u64, way: Direction, message: PeerMessage) -> Sent {
-        let connection = self.connections[&pair(way.0, way.1)];
+    pub fn send(&mut self, now: u64, direction: Direction, message: PeerMessage) -> Sent {
+        let connection = self.connections[&pair(direction.0, direction.1)];
         if !connection.up {
             return Sent::Lost;
         }
-        let conditions = self.ways[&way].conditions;
+        let conditions = self.directions[&direction].conditions;
         if let (Some(harsh), PeerMessage::Raft(_)) = (conditions.harsh, &message)
             && let Some(sent) = self.send_harshly(now, &conditions, harsh, &message)
         {
             return sent;
         }
-        if self.lossy && self.chance.per_mille(20) {
+        if self.lossy && self.rng.per_mille(20) {
             return Sent::Lost;
         }
         let lane = message.lane();
         let arrival = now + self.travel_time(&conditions, lane);
         let on_wire = conditions.bandwidth.map_or(0, |bandwidth| size(&message) * SECOND / bandwidth.max(1));
-        let queue = &mut self.way(way).lanes[lane as usize];
+        let queue = &mut self.direction(direction).lanes[lane as usize];
         queue.last_arrival = arrival.max(queue.last_arrival + MICROSECOND) + on_wire;
         queue.bytes += size(&message);
         let at = queue.last_arrival;
         queue.flying.push_back((at, message));
-        Sent::OnLane(Due { at, way, lane, generation: connection.generation })
+        Sent::OnLane(Due { at, direction, lane, generation: connection.generation })
     }
 
     /// Whether the lanes of a direction hold more than a sender may keep for a peer.
     #[must_use]
-    pub fn overflows(&self, way: Direction) -> bool {
-        self.ways[&way].lanes.iter().any(|queue| queue.bytes > self.queue_bytes)
+    pub fn overflows(&self, direction: Direction) -> bool {
+        self.directions[&direction].lanes.iter().any(|queue| queue.bytes > self.queue_bytes)
     }
 
-    /// Takes off what has arrived by now.
+    /// Removes and returns the messages that have arrived on a lane.
     pub fn arrived(&mut self, now: u64, due: Due) -> Vec<PeerMessage> {
-        let stale = self.generation_of(pair(due.way.0, due.way.1)) != Some(due.generation);
-        let way = self.way(due.way);
-        if stale || way.blocks > 0 {
+        let stale = self.generation_of(pair(due.direction.0, due.direction.1)) != Some(due.generation);
+        let direction = self.direction(due.direction);
+        if stale || direction.blocks > 0 {
             return Vec::new();
         }
-        let queue = &mut way.lanes[due.lane as usize];
+        let queue = &mut direction.lanes[due.lane as usize];
         let mut arrived = Vec::new();
         while let Some((_, message)) = queue.flying.pop_front_if(|(at, _)| *at <= now) {
             queue.bytes -= size(&message);
@@ -224,39 +230,39 @@ impl Network {
         arrived
     }
 
-    /// The connection breaks: everything under way is lost, except for a first part of what `last_words_of` had said,
-    /// which arrives all the same. Gives that part.
-    pub fn break_connection(&mut self, pair: Pair, last_words_of: Option<NodeId>) -> Vec<(u64, NodeId, PeerMessage)> {
+    /// Breaks a connection. Messages in flight are lost, except for a random prefix of each lane of `dead_sender`.
+    /// Returns those messages with their arrival times and receivers.
+    pub fn break_connection(&mut self, pair: Pair, dead_sender: Option<NodeId>) -> Vec<(u64, NodeId, PeerMessage)> {
         let connection = self.connection(pair);
         connection.up = false;
         connection.pause = Self::PAUSES.0;
-        let mut last_words = Vec::new();
-        for way in [(pair.0, pair.1), (pair.1, pair.0)] {
-            let blocked = self.ways[&way].blocks > 0;
+        let mut delivered = Vec::new();
+        for direction in [(pair.0, pair.1), (pair.1, pair.0)] {
+            let blocked = self.directions[&direction].blocks > 0;
             for lane in LANES {
-                let queue = std::mem::take(&mut self.way(way).lanes[lane as usize]);
-                if last_words_of == Some(way.0) && !blocked {
-                    let kept = self.chance.below(queue.flying.len() as u64 + 1);
+                let queue = std::mem::take(&mut self.direction(direction).lanes[lane as usize]);
+                if dead_sender == Some(direction.0) && !blocked {
+                    let kept = self.rng.below(queue.flying.len() as u64 + 1);
                     let kept = queue.flying.into_iter().zip(0..kept);
-                    last_words.extend(kept.map(|((at, message), _)| (at, way.1, message)));
+                    delivered.extend(kept.map(|((at, message), _)| (at, direction.1, message)));
                 }
             }
         }
-        last_words
+        delivered
     }
 
-    /// The number of the connection that a coming attempt would replace, and when the attempt is due.
+    /// Returns the time of the next connection attempt, and doubles the backoff.
     pub fn next_attempt(&mut self, now: u64, pair: Pair) -> u64 {
         let connection = self.connection(pair);
         let pause = connection.pause.max(Self::PAUSES.0);
         connection.pause = (pause * 2).min(Self::PAUSES.1);
-        now + pause + self.chance.below(pause)
+        now + pause + self.rng.below(pause)
     }
 
-    /// Tries to connect; gives the new connection's number if both ways are open and nobody refuses.
+    /// Tries to connect. Returns the new generation, unless the pair is connected, blocked or refused.
     pub fn connect(&mut self, now: u64, pair: Pair) -> Option<u64> {
-        let open = |way: &OneWay| way.blocks == 0;
-        let passable = open(&self.ways[&pair]) && open(&self.ways[&(pair.1, pair.0)]);
+        let open = |direction: &OneWay| direction.blocks == 0;
+        let passable = open(&self.directions[&pair]) && open(&self.directions[&(pair.1, pair.0)]);
         let connection = self.connection(pair);
         if connection.up || !passable || connection.refused_until > now {
             return None;
@@ -267,23 +273,23 @@ impl Network {
         Some(connection.generation)
     }
 
-    /// Attempts to connect fail until then.
+    /// Makes connection attempts fail until the time `until`.
     pub fn refuse(&mut self, pair: Pair, until: u64) {
         self.connection(pair).refused_until = until;
     }
 
-    /// Blocks a direction once more.
-    pub fn block(&mut self, now: u64, way: Direction) {
-        let way = self.way(way);
-        if way.blocks == 0 {
-            way.blocked_since = now;
+    /// Adds a block to a direction. Blocks nest.
+    pub fn block(&mut self, now: u64, direction: Direction) {
+        let direction = self.direction(direction);
+        if direction.blocks == 0 {
+            direction.blocked_since = now;
         }
-        way.blocks += 1;
+        direction.blocks += 1;
     }
 
-    /// Takes one block off a direction. If that opens it, gives when what was held back arrives.
-    pub fn unblock(&mut self, now: u64, way: Direction) -> Vec<Due> {
-        let one_way = self.way(way);
+    /// Removes one block. If it was the last one, returns the arrivals of the held messages.
+    pub fn unblock(&mut self, now: u64, direction: Direction) -> Vec<Due> {
+        let one_way = self.direction(direction);
         one_way.blocks = one_way.blocks.saturating_sub(1);
         if one_way.blocks > 0 {
             return Vec::new();
@@ -297,47 +303,47 @@ impl Network {
             }
             queue.last_arrival = queue.last_arrival.max(at);
         }
-        let Some(generation) = self.generation_of(pair(way.0, way.1)) else { return Vec::new() };
-        let queues = self.ways[&way].lanes.iter().zip(LANES);
+        let Some(generation) = self.generation_of(pair(direction.0, direction.1)) else { return Vec::new() };
+        let queues = self.directions[&direction].lanes.iter().zip(LANES);
         let arrivals = queues.flat_map(|(queue, lane)| queue.flying.iter().map(move |(at, _)| (*at, lane)));
-        arrivals.map(|(at, lane)| Due { at, way, lane, generation }).collect()
+        arrivals.map(|(at, lane)| Due { at, direction, lane, generation }).collect()
     }
 
-    /// Since when a direction is blocked, if it is.
+    /// The time at which the current block of a direction began.
     #[must_use]
-    pub fn blocked_since(&self, way: Direction) -> Option<u64> {
-        let way = &self.ways[&way];
-        (way.blocks > 0).then_some(way.blocked_since)
+    pub fn blocked_since(&self, direction: Direction) -> Option<u64> {
+        let direction = &self.directions[&direction];
+        (direction.blocks > 0).then_some(direction.blocked_since)
     }
 
-    /// Everything is as it should be from now on. Gives when what was held back arrives.
-    pub fn heal(&mut self, now: u64) -> Vec<Due> {
+    /// Ends all faults, and returns the arrivals of the held messages.
+    pub fn end_faults(&mut self, now: u64) -> Vec<Due> {
         let normal = self.normal;
         let mut due = Vec::new();
         for connection in self.connections.values_mut() {
             connection.refused_until = 0;
         }
-        for way in self.directions() {
-            let one_way = self.way(way);
+        for direction in self.directions() {
+            let one_way = self.direction(direction);
             one_way.conditions = normal;
             if one_way.blocks > 0 {
                 one_way.blocks = 1;
-                due.extend(self.unblock(now, way));
+                due.extend(self.unblock(now, direction));
             }
         }
         due
     }
 
-    fn way(&mut self, way: Direction) -> &mut OneWay {
-        self.ways.get_mut(&way).expect("every two members have a way to each other")
+    fn direction(&mut self, direction: Direction) -> &mut OneWay {
+        self.directions.get_mut(&direction).expect("every two members have a link")
     }
 
     fn connection(&mut self, pair: Pair) -> &mut Connection {
-        self.connections.get_mut(&pair).expect("every two members have a connection, standing or not")
+        self.connections.get_mut(&pair).expect("every two members have a connection, open or not")
     }
 
     fn travel_time(&mut self, conditions: &Conditions, lane: Lane) -> u64 {
-        conditions.delay + self.chance.below(conditions.jitter + 1) + conditions.lane_delay[lane as usize]
+        conditions.delay + self.rng.below(conditions.jitter + 1) + conditions.lane_delay[lane as usize]
     }
 
     /// Decides whether a message is dropped or leaves its lane. `None`: it stays in its lane.
@@ -348,19 +354,19 @@ impl Network {
         harsh: LinkFaults,
         message: &PeerMessage,
     ) -> Option<Sent> {
-        if self.chance.per_mille(harsh.drop) {
+        if self.rng.per_mille(harsh.drop) {
             return Some(Sent::Lost);
         }
         let mut copies = Vec::new();
-        if self.chance.per_mille(harsh.replay) {
-            copies.push((now + self.chance.between(SECOND, 20 * SECOND), message.clone()));
+        if self.rng.per_mille(harsh.replay) {
+            copies.push((now + self.rng.between(SECOND, 20 * SECOND), message.clone()));
         }
-        let double = self.chance.per_mille(harsh.double);
-        if !double && copies.is_empty() && !self.chance.per_mille(harsh.reorder) {
+        let double = self.rng.per_mille(harsh.double);
+        if !double && copies.is_empty() && !self.rng.per_mille(harsh.reorder) {
             return None;
         }
         for _ in 0..=u64::from(double) {
-            let wander = self.chance.below(50 * MILLISECOND);
+            let wander = self.rng.below(50 * MILLISECOND);
             let arrival = now + self.travel_time(conditions, message.lane()) + wander;
             copies.push((arrival, message.clone()));
         }
@@ -405,7 +411,7 @@ mod tests {
     fn send(network: &mut Network, now: u64, number: i64) -> Due {
         match network.send(now, (A, B), touch(number)) {
             Sent::OnLane(due) => due,
-            _ => panic!("a standing connection takes messages"),
+            _ => panic!("an open connection takes messages"),
         }
     }
 
@@ -418,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn a_blocked_way_holds_back_and_a_broken_connection_loses() {
+    fn a_block_delays_messages_and_a_broken_connection_loses_them() {
         let mut network = network();
         network.block(0, (A, B));
         let due = send(&mut network, 0, 7);

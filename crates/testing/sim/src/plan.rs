@@ -1,5 +1,7 @@
-//! Plan of a world, drawn from its seed: the number of members, the latencies and the faults. Each seed enables a random subset of
-//! the faults (swarm testing): a bug that needs many crashes and no partition is found in the worlds that have just that.
+//! The plan of a run, drawn from its seed: the number of members, the latencies, the load and the faults.
+//!
+//! Each seed enables a random subset of the faults (swarm testing). So some runs have, for example, many crashes and no
+//! partition, which a bug may need.
 
 use std::time::Duration;
 
@@ -12,85 +14,85 @@ use crate::network::Conditions;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
-/// What is asked of a simulation, beside its seed.
+/// The inputs of a run besides its seed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
     /// How long the faults last, in simulated nanoseconds; drawn from the seed if `None`.
     pub duration: Option<u64>,
-    /// What is broken on purpose.
+    /// A deliberate defect, to test the invariant checks.
     pub sabotage: Option<Sabotage>,
-    /// The one blow of a world in which all else goes well.
+    /// The single fault of a drill, which replaces all random faults.
     pub drill: Option<Drill>,
 }
 
-/// How closely things follow each other.
+/// The frequency of requests and faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pace {
-    /// A minute or two in which always something is wrong and somebody always asks.
+    /// Up to two minutes of constant load and faults.
     Dense,
-    /// An hour or so as real ones are: clients that ask now and then, faults that are minutes apart.
+    /// About an hour with occasional requests, and faults up to minutes apart.
     Sparse,
 }
 
-/// A world before it begins.
+/// All parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// How closely things follow each other.
+    /// The frequency of requests and faults.
     pub pace: Pace,
-    /// How many members.
+    /// The number of initial members.
     pub members: u64,
-    /// How many machines there are beside them, for members to come.
+    /// The number of spare machines for new members.
     pub spares: u64,
-    /// The faults there are.
+    /// The enabled kinds of fault.
     pub faults: Vec<Fault>,
     /// The least and the longest time between two faults, in nanoseconds.
     pub fault_gap: (u64, u64),
     /// The longest that a fault lasts, in nanoseconds.
     pub fault_span: u64,
-    /// How long there are faults, in nanoseconds.
+    /// The duration of the fault phase, in nanoseconds.
     pub duration: u64,
-    /// What every way is like when nothing is wrong with it.
+    /// The conditions of a direction without a fault.
     pub network: Conditions,
-    /// How long a sync takes, in nanoseconds: least and most.
+    /// The shortest and the longest duration of a sync, in nanoseconds.
     pub sync: (u64, u64),
-    /// How long after its events a member's turn comes, at most, in nanoseconds.
+    /// The longest delay between an event and the member's turn, in nanoseconds.
     pub turn: u64,
-    /// How long a member takes for each byte of the log that others decided, in nanoseconds. It does nothing else meanwhile.
+    /// The time for which a member is busy with each byte of the log that it replays, in nanoseconds.
     pub replay: u64,
-    /// What clients do.
+    /// The clients' workload.
     pub clients: ClientPlan,
-    /// How many watchers there are.
+    /// The number of watchers.
     pub watchers: usize,
-    /// Heartbeats and elections.
+    /// The heartbeat interval and the election timeouts.
     pub timing: Timing,
-    /// The member's bounds.
+    /// The members' limits.
     pub limits: Limits,
-    /// What is broken on purpose.
+    /// A deliberate defect, to test the invariant checks.
     pub sabotage: Option<Sabotage>,
-    /// The one blow of a world in which all else goes well.
+    /// The single fault of a drill, which replaces all random faults.
     pub drill: Option<Drill>,
 }
 
-/// What clients do.
+/// The clients' workload.
 #[derive(Clone, Debug)]
 pub struct ClientPlan {
-    /// How many there are.
+    /// The number of clients.
     pub count: u32,
-    /// The longest pause between two things that a client does, in nanoseconds.
+    /// The longest pause between two steps of a client, in nanoseconds.
     pub pause: u64,
-    /// How many requests a client has under way at most.
+    /// The most requests that a client has in flight.
     pub window: usize,
-    /// Registers that are touched by themselves only, registers that are exchanged, and registers on leases.
+    /// The number of registers in each group: for single-register requests only, for exchanges too, and for leases too.
     pub registers: [u16; 3],
-    /// How often each kind of thing is done.
+    /// The mix of operations.
     pub weights: Weights,
-    /// Life spans of leases, in milliseconds: least and longest.
+    /// The shortest and the longest TTL of a lease, in milliseconds.
     pub ttl: (u64, u64),
-    /// How long a client waits before it gives up, in nanoseconds.
+    /// The request timeout, in nanoseconds.
     pub timeout: u64,
 }
 
-/// How often a client does each kind of thing, compared with the others.
+/// The relative frequency of each kind of operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Weights {
     /// Put a register.
@@ -110,62 +112,61 @@ pub struct Weights {
 }
 
 impl Plan {
-    /// The world that belongs to a seed.
-    pub fn draw(chance: &mut Rng, settings: Settings) -> Plan {
-        // Who names a duration wants much to happen in it.
-        let sparse = chance.percent(60) && settings.duration.is_none();
+    /// Draws a random plan.
+    pub fn draw(rng: &mut Rng, settings: Settings) -> Plan {
+        // An explicit duration implies a dense run.
+        let sparse = rng.percent(60) && settings.duration.is_none();
         let pace = if sparse { Pace::Sparse } else { Pace::Dense };
-        let harsh = chance.percent(25);
-        let density = chance.between(10, 60);
+        let harsh = rng.percent(25);
+        let density = rng.between(10, 60);
         let wanted = |fault: &&Fault| harsh || !fault.is_harsh();
         let candidates: Vec<Fault> = Fault::ALL.iter().filter(wanted).copied().collect();
-        let mut faults: Vec<Fault> = candidates.iter().filter(|_| chance.percent(density)).copied().collect();
+        let mut faults: Vec<Fault> = candidates.iter().filter(|_| rng.percent(density)).copied().collect();
         if faults.is_empty() {
-            faults.extend(chance.pick(&candidates));
+            faults.extend(rng.pick(&candidates));
         }
         let gap = match pace {
-            Pace::Dense => chance.magnitude(300 * MILLISECOND, 10 * SECOND),
-            Pace::Sparse => chance.magnitude(5 * SECOND, 300 * SECOND),
+            Pace::Dense => rng.magnitude(300 * MILLISECOND, 10 * SECOND),
+            Pace::Sparse => rng.magnitude(5 * SECOND, 300 * SECOND),
         };
         let drawn = match pace {
-            Pace::Dense => chance.between(30, 120) * SECOND,
-            Pace::Sparse => chance.between(20, 90) * MINUTE,
+            Pace::Dense => rng.between(30, 120) * SECOND,
+            Pace::Sparse => rng.between(20, 90) * MINUTE,
         };
         Plan {
             pace,
-            members: if chance.percent(70) { 3 } else { 5 },
-            spares: if faults.iter().any(|fault| fault.needs_spares()) { chance.between(1, 4) } else { 0 },
+            members: if rng.percent(70) { 3 } else { 5 },
+            spares: if faults.iter().any(|fault| fault.needs_spares()) { rng.between(1, 4) } else { 0 },
             faults,
             fault_gap: (gap / 4, gap),
-            // In proportion to how often there is a fault, so that most worlds are neither always well nor always
-            // broken.
+            // The duration is proportional to the gap, so that most runs have both healthy and faulty periods.
             fault_span: (2 * gap).clamp(SECOND, 20 * SECOND),
             duration: settings.duration.unwrap_or(drawn),
             network: Conditions {
-                delay: draw_delay(chance),
-                jitter: chance.magnitude(10 * MICROSECOND, 2 * MILLISECOND),
+                delay: draw_delay(rng),
+                jitter: rng.magnitude(10 * MICROSECOND, 2 * MILLISECOND),
                 lane_delay: [0; 2],
                 bandwidth: None,
                 harsh: None,
             },
             sync: {
-                let least = chance.magnitude(20 * MICROSECOND, 5 * MILLISECOND);
-                (least, least * chance.between(1, 4))
+                let least = rng.magnitude(20 * MICROSECOND, 5 * MILLISECOND);
+                (least, least * rng.between(1, 4))
             },
-            turn: chance.magnitude(MICROSECOND, 500 * MICROSECOND),
-            replay: chance.magnitude(10, 5 * MICROSECOND),
+            turn: rng.magnitude(MICROSECOND, 500 * MICROSECOND),
+            replay: rng.magnitude(10, 5 * MICROSECOND),
             clients: match pace {
-                Pace::Dense => ClientPlan::draw(chance),
-                Pace::Sparse => ClientPlan::draw(chance).slowed(chance),
+                Pace::Dense => ClientPlan::draw(rng),
+                Pace::Sparse => ClientPlan::draw(rng).slowed(rng),
             },
-            watchers: usize::try_from(chance.between(1, 4)).expect("a few"),
-            timing: draw_timing(pace, chance),
-            limits: draw_limits(pace, chance),
+            watchers: usize::try_from(rng.between(1, 4)).expect("a few"),
+            timing: draw_timing(pace, rng),
+            limits: draw_limits(pace, rng),
             sabotage: settings.sabotage,
             drill: settings.drill,
         }
-        .drilled()
-        .bearable()
+        .adapted_to_drill()
+        .with_capped_replay()
     }
 
     /// The longest election timeout, in nanoseconds.
@@ -173,15 +174,15 @@ impl Plan {
         u64::try_from(self.timing.election_max.as_nanos()).unwrap_or(u64::MAX).max(MILLISECOND)
     }
 
-    /// What a turn should apply at most takes no longer than a heartbeat, as on any machine that is fit for it. A whole log may
-    /// take longer than an election.
-    fn bearable(self) -> Plan {
+    /// Caps the replay cost, so that one turn's entries take at most a heartbeat, as on any adequate machine. A whole
+    /// log may still take longer than an election.
+    fn with_capped_replay(self) -> Plan {
         let heartbeat = u64::try_from(self.timing.heartbeat.as_nanos()).expect("a short time");
         Plan { replay: self.replay.min(heartbeat / self.limits.entry_bytes as u64), ..self }
     }
 
-    /// The busy world that a drill is held in: much is under way at any moment, and nothing goes wrong by chance.
-    fn drilled(self) -> Plan {
+    /// For a drill, replaces the plan by one with a high load and no random faults.
+    fn adapted_to_drill(self) -> Plan {
         if self.drill.is_none() {
             return self;
         }
@@ -208,133 +209,131 @@ impl Plan {
 }
 
 impl ClientPlan {
-    /// How many requests a second all clients together ask at most, about. More would make the seed no better, only
-    /// longer to run.
+    /// The approximate limit for the request rate of all clients together. A higher rate only makes a run slower.
     const REQUESTS_PER_SECOND: u64 = 400;
 
-    fn draw(chance: &mut Rng) -> ClientPlan {
-        let count = chance.between(2, 8);
-        let window = chance.magnitude(1, 12);
-        // A client that wakes asks half of its window on average, and wakes twice in its longest pause.
+    fn draw(rng: &mut Rng) -> ClientPlan {
+        let count = rng.between(2, 8);
+        let window = rng.magnitude(1, 12);
+        // On average, a client sends half of its window in each step, and takes two steps in its longest pause.
         let pause_min = (count * window * SECOND / Self::REQUESTS_PER_SECOND).min(400 * MILLISECOND);
         ClientPlan {
             count: u32::try_from(count).expect("a few"),
-            pause: chance.magnitude(pause_min.max(20 * MILLISECOND), 500 * MILLISECOND),
+            pause: rng.magnitude(pause_min.max(20 * MILLISECOND), 500 * MILLISECOND),
             window: usize::try_from(window).expect("a few"),
-            registers: [1, 2, 3].map(|_| u16::try_from(chance.between(2, 12)).expect("a few")),
+            registers: [1, 2, 3].map(|_| u16::try_from(rng.between(2, 12)).expect("a few")),
             weights: Weights {
-                put: chance.between(1, 30),
-                get: chance.between(0, 20),
-                read: chance.between(1, 30),
-                compare: chance.between(0, 20),
-                delete: chance.between(0, 10),
-                exchange: chance.between(0, 20),
-                attach: chance.between(0, 10),
+                put: rng.between(1, 30),
+                get: rng.between(0, 20),
+                read: rng.between(1, 30),
+                compare: rng.between(0, 20),
+                delete: rng.between(0, 10),
+                exchange: rng.between(0, 20),
+                attach: rng.between(0, 10),
             },
             ttl: {
-                let least = chance.between(500, 3000);
-                (least, least * chance.between(1, 4))
+                let least = rng.between(500, 3000);
+                (least, least * rng.between(1, 4))
             },
-            timeout: chance.between(2, 12) * SECOND,
+            timeout: rng.between(2, 12) * SECOND,
         }
     }
 
-    /// The same clients with much more time between what they do, and leases that last longer: in one world of five so long
-    /// that leaders write down what is left of them.
-    fn slowed(self, chance: &mut Rng) -> ClientPlan {
-        let least = if chance.percent(20) { chance.between(120_000, 200_000) } else { chance.magnitude(1000, 20_000) };
+    /// Lengthens the pauses and the TTLs. In one run of five, TTLs are so long that leaders checkpoint the remaining
+    /// time.
+    fn slowed(self, rng: &mut Rng) -> ClientPlan {
+        let least = if rng.percent(20) { rng.between(120_000, 200_000) } else { rng.magnitude(1000, 20_000) };
         ClientPlan {
             count: self.count.min(4),
-            pause: chance.magnitude(2 * SECOND, 60 * SECOND),
-            ttl: (least, least * chance.between(1, 4)),
+            pause: rng.magnitude(2 * SECOND, 60 * SECOND),
+            ttl: (least, least * rng.between(1, 4)),
             ..self
         }
     }
 }
 
-/// In one world of five the members are as far apart as cities are.
-fn draw_delay(chance: &mut Rng) -> u64 {
-    if chance.percent(20) {
-        chance.magnitude(5 * MILLISECOND, 40 * MILLISECOND)
+/// Draws the network latency. In one run of five, it is that between cities.
+fn draw_delay(rng: &mut Rng) -> u64 {
+    if rng.percent(20) {
+        rng.magnitude(5 * MILLISECOND, 40 * MILLISECOND)
     } else {
-        chance.magnitude(20 * MICROSECOND, 5 * MILLISECOND)
+        rng.magnitude(20 * MICROSECOND, 5 * MILLISECOND)
     }
 }
 
-fn draw_timing(pace: Pace, chance: &mut Rng) -> Timing {
+fn draw_timing(pace: Pace, rng: &mut Rng) -> Timing {
     let default = Timing::default();
     let slower = |factor| Timing {
         heartbeat: default.heartbeat * factor,
         election_min: default.election_min * factor,
         election_max: default.election_max * factor,
     };
-    match (pace, chance.below(4)) {
+    match (pace, rng.below(4)) {
         (Pace::Dense, 0) => {
             Timing { heartbeat: default.heartbeat / 2, election_min: default.election_min / 2, ..default }
         }
         (Pace::Dense, 1) => slower(2),
-        // As between data centres. It also makes an hour cheap, for what happens between events is mostly heartbeats.
+        // Timings for several data centres. They also speed up long runs, whose steps are mostly heartbeats.
         (Pace::Sparse, 0) => slower(4),
         (Pace::Sparse, 1) => slower(10),
         _ => default,
     }
 }
 
-/// The shortest segments of simulated logs: twice the largest entry, in which a record for a snapshot fits as well.
+/// The smallest segment size. It fits twice the largest entry, and a snapshot's record.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 
-/// Bounds so small that they are reached.
-fn draw_limits(pace: Pace, chance: &mut Rng) -> Limits {
+/// Draws limits that are small enough for a run to reach them.
+fn draw_limits(pace: Pace, rng: &mut Rng) -> Limits {
     let change_bytes = 16 << 10;
     let mut limits = Limits {
         change_bytes,
         entry_bytes: 16 << 10,
         snapshot_log_bytes: 1 << 40,
-        // Every lease that ends with its registers takes several turns.
+        // Deleting the registers of an ended lease then takes several turns.
         deleted_per_turn: 0,
         ..Limits::default()
     };
-    limits.request_timeout = Duration::from_secs(chance.between(1, 7));
-    limits.upgrade_settle = Duration::from_secs(chance.magnitude(1, 60));
-    // An hour's history would be read again at every start.
-    if chance.percent(50) || pace == Pace::Sparse {
-        limits.history_revisions = usize::try_from(chance.magnitude(16, 4096)).expect("small");
+    limits.request_timeout = Duration::from_secs(rng.between(1, 7));
+    limits.upgrade_settle = Duration::from_secs(rng.magnitude(1, 60));
+    // Long runs need a limit, or each start would read an hour's history.
+    if rng.percent(50) || pace == Pace::Sparse {
+        limits.history_revisions = usize::try_from(rng.magnitude(16, 4096)).expect("small");
     }
-    if chance.percent(30) {
-        limits.history_bytes = chance.magnitude(4 << 10, 1 << 20);
+    if rng.percent(30) {
+        limits.history_bytes = rng.magnitude(4 << 10, 1 << 20);
     }
-    if chance.percent(30) {
-        limits.entry_bytes = usize::try_from(chance.magnitude(64, 4096)).expect("small");
+    if rng.percent(30) {
+        limits.entry_bytes = usize::try_from(rng.magnitude(64, 4096)).expect("small");
     }
-    if chance.percent(30) {
-        limits.uncommitted_bytes = usize::try_from(chance.magnitude(512, 64 << 10)).expect("small");
+    if rng.percent(30) {
+        limits.uncommitted_bytes = usize::try_from(rng.magnitude(512, 64 << 10)).expect("small");
     }
     match pace {
-        Pace::Dense if chance.percent(60) => limits.snapshot_log_bytes = chance.magnitude(8 << 10, 512 << 10),
+        Pace::Dense if rng.percent(60) => limits.snapshot_log_bytes = rng.magnitude(8 << 10, 512 << 10),
         Pace::Dense => {}
-        // So would an hour's log: one world without snapshots costs as much as a hundred others.
-        Pace::Sparse => limits.snapshot_log_bytes = chance.magnitude(8 << 10, 64 << 10),
+        // Without snapshots, each start would replay an hour's log. One such run costs as much as a hundred others.
+        Pace::Sparse => limits.snapshot_log_bytes = rng.magnitude(8 << 10, 64 << 10),
     }
-    if chance.percent(50) {
-        limits.mailbox_changes = usize::try_from(chance.magnitude(2, 64)).expect("small");
+    if rng.percent(50) {
+        limits.mailbox_changes = usize::try_from(rng.magnitude(2, 64)).expect("small");
     }
     limits.scrub_interval = Duration::from_nanos(match pace {
-        Pace::Dense => chance.magnitude(500 * MILLISECOND, 20 * SECOND),
-        Pace::Sparse => chance.magnitude(10 * SECOND, MINUTE),
+        Pace::Dense => rng.magnitude(500 * MILLISECOND, 20 * SECOND),
+        Pace::Sparse => rng.magnitude(10 * SECOND, MINUTE),
     });
-    // As short as the largest entry allows, and shorter than a member that listens would take: a log that never goes on in
-    // another segment meets no full disk.
-    limits.segment_bytes = SEGMENT_BYTES_MIN << chance.below(4);
-    limits.reserve_segments = usize::try_from(chance.below(3)).expect("small");
-    if chance.percent(50) {
-        limits.log_memory_bytes = chance.magnitude(64, 64 << 10);
+    // Segments are smaller than a real configuration allows, because a log notices a full disk only at a new segment.
+    limits.segment_bytes = SEGMENT_BYTES_MIN << rng.below(4);
+    limits.reserve_segments = usize::try_from(rng.below(3)).expect("small");
+    if rng.percent(50) {
+        limits.log_memory_bytes = rng.magnitude(64, 64 << 10);
     }
-    if chance.percent(50) {
-        limits.entries_in_flight = usize::try_from(chance.magnitude(1, 1024)).expect("small");
+    if rng.percent(50) {
+        limits.entries_in_flight = usize::try_from(rng.magnitude(1, 1024)).expect("small");
     }
     // Larger requests and exchanges are interrupted, and decided in the background.
-    if chance.percent(30) {
-        limits.step_rows = usize::try_from(chance.magnitude(4, 16)).expect("small");
+    if rng.percent(30) {
+        limits.step_rows = usize::try_from(rng.magnitude(4, 16)).expect("small");
     }
     limits
 }

@@ -1,5 +1,5 @@
-//! Random numbers of a simulation. Every choice of a simulation comes from a [`Rng`] that grew out of the seed, so that the seed is
-//! the whole story. It knows nothing of what is decided by it.
+//! Random numbers of a simulation. Every choice comes from an [`Rng`] that derives from the seed, so the seed
+//! determines the whole run.
 
 /// A stream of random numbers (xoshiro256++ by Blackman and Vigna, seeded by SplitMix64 as they advise).
 ///
@@ -21,13 +21,13 @@ impl Rng {
         Rng { state }
     }
 
-    /// A stream of its own for one part of the world, so that what one part draws does not shift the others.
+    /// Derives an independent stream, so that the draws of one part of the simulation do not shift those of another.
     #[must_use]
     pub fn branch(&mut self) -> Rng {
         Rng::new(self.next())
     }
 
-    /// Any number.
+    /// A uniformly random `u64`.
     #[expect(clippy::should_implement_trait, reason = "an endless stream has no use for the adapters of an iterator")]
     pub fn next(&mut self) -> u64 {
         let [a, b, c, d] = &mut self.state;
@@ -50,7 +50,7 @@ impl Rng {
         u64::try_from(product >> 64).expect("the upper half of a product of two u64 is a u64")
     }
 
-    /// A position in something that is `length` long, which must not be empty.
+    /// A random index below `length`, which must not be 0.
     pub fn position(&mut self, length: usize) -> usize {
         usize::try_from(self.below(length as u64)).expect("a position below a usize is a usize")
     }
@@ -61,7 +61,7 @@ impl Rng {
         least + self.below(most - least + 1)
     }
 
-    /// A number from `least` to `most` whose order of magnitude is even: 1 to 10 is as likely as 10 to 100.
+    /// A roughly log-uniform number from `least` to `most`: 1 to 10 is as likely as 10 to 100.
     pub fn magnitude(&mut self, least: u64, most: u64) -> u64 {
         assert!(0 < least && least <= most, "magnitudes begin above 0");
         let doublings = u64::from((most / least).ilog2()) + 1;
@@ -80,12 +80,12 @@ impl Rng {
         self.below(1000) < count
     }
 
-    /// One of several. `None` only if there are none.
+    /// A random element, or `None` if the slice is empty.
     pub fn pick<T: Copy>(&mut self, from: &[T]) -> Option<T> {
         (!from.is_empty()).then(|| from[self.position(from.len())])
     }
 
-    /// Brings things into a random order (Fisher and Yates).
+    /// Shuffles a slice (Fisher and Yates).
     pub fn shuffle<T>(&mut self, things: &mut [T]) {
         for end in (1..things.len()).rev() {
             let other = self.position(end + 1);
@@ -110,8 +110,8 @@ mod tests {
     #[test]
     fn the_same_seed_draws_the_same_numbers_and_another_seed_others() {
         let draw = |seed| {
-            let mut chance = Rng::new(seed);
-            (0..8).map(|_| chance.next()).collect::<Vec<_>>()
+            let mut rng = Rng::new(seed);
+            (0..8).map(|_| rng.next()).collect::<Vec<_>>()
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));
@@ -119,11 +119,11 @@ mod tests {
 
     #[test]
     fn bounds_are_kept_and_reached() {
-        let mut chance = Rng::new(1);
-        let drawn: Vec<u64> = (0..1000).map(|_| chance.between(3, 7)).collect();
+        let mut rng = Rng::new(1);
+        let drawn: Vec<u64> = (0..1000).map(|_| rng.between(3, 7)).collect();
         assert_eq!(drawn.iter().min(), Some(&3));
         assert_eq!(drawn.iter().max(), Some(&7));
-        let magnitudes: Vec<u64> = (0..1000).map(|_| chance.magnitude(5, 5000)).collect();
+        let magnitudes: Vec<u64> = (0..1000).map(|_| rng.magnitude(5, 5000)).collect();
         assert!(magnitudes.iter().all(|drawn| (5..=5000).contains(drawn)));
         assert!(magnitudes.iter().filter(|&&drawn| drawn < 50).count() > 150, "small ones are as likely as large ones");
         assert!(magnitudes.iter().filter(|&&drawn| drawn > 2500).count() > 20, "the largest are reached");
@@ -131,9 +131,9 @@ mod tests {
 
     #[test]
     fn a_shuffle_loses_nothing() {
-        let mut chance = Rng::new(1);
+        let mut rng = Rng::new(1);
         let mut things: Vec<u32> = (0..50).collect();
-        chance.shuffle(&mut things);
+        rng.shuffle(&mut things);
         assert_ne!(things, (0..50).collect::<Vec<_>>());
         things.sort_unstable();
         assert_eq!(things, (0..50).collect::<Vec<_>>());

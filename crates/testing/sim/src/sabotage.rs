@@ -1,7 +1,7 @@
-//! Worlds that are broken on purpose, to show that the invariants notice: a checker that cannot fail proves nothing.
-//! Nothing here touches the code under test; it breaks what stands around it.
+//! Deliberate defects, which show that the invariant checks can fail. They break the simulated environment, never the
+//! code under test.
 
-/// One thing that is wrong with a world.
+/// One deliberate defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sabotage {
     /// Disks report writes as durable before they are.
@@ -12,14 +12,14 @@ pub enum Sabotage {
     ReplyEarly,
     /// Every request is handed to its member twice.
     SubmitTwice,
-    /// Answers are given twice.
+    /// Some replies are sent twice.
     AnswerTwice,
-    /// Barriers are answered by the member that was asked, without asking the leader.
+    /// A member serves a read from its own state, without a barrier at the leader.
     StaleBarriers,
     /// Clocks run much faster than any real one.
     RacingClocks,
-    /// A standing connection loses a message now and then.
+    /// An open connection loses some messages.
     LossyLanes,
-    /// Votes are given without being written: their records never reach the disk.
+    /// Votes are sent but never written to the disk.
     ForgetVotes,
 }

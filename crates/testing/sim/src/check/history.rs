@@ -5,84 +5,84 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::clock::MILLISECOND;
 use crate::registers::{Action, Answer, Register, RequestId};
 
-/// Everything that happened, as seen from outside.
+/// The externally visible events of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// What clients asked, by request.
+    /// The clients' operations.
     pub operations: BTreeMap<RequestId, Operation>,
-    /// What the log did at each revision.
+    /// The cause of each committed revision.
     pub steps: BTreeMap<u64, Step>,
-    /// When leaders refused something for want of room, of members or of disks. Times are true nanoseconds.
+    /// The times at which a leader refused a request for lack of space, in simulated nanoseconds.
     pub refusals: BTreeSet<u64>,
 }
 
-/// A leader decides a request within this time, or nobody decides it any more: the way it came is closed long before.
+/// A leader decides a request within this time or never, because its connection closes much earlier. In nanoseconds.
 const DECIDED_WITHIN: u64 = 10_000 * MILLISECOND;
 
 impl History {
-    /// Whether a leader may have refused this for want of room. If whoever asked had stopped waiting, nothing shows it.
+    /// Whether a leader may have refused this operation for lack of space, without the client receiving the refusal.
     #[must_use]
     pub fn may_have_been_refused(&self, operation: &Operation) -> bool {
-        let decided = operation.asked..operation.asked.saturating_add(DECIDED_WITHIN);
+        let decided = operation.sent_at..operation.sent_at.saturating_add(DECIDED_WITHIN);
         operation.outcome == Outcome::Unknown && self.refusals.range(decided).next().is_some()
     }
 }
 
-/// One thing a client did. Times are true nanoseconds.
+/// One operation of a client. Times are simulated nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The ordered stream it was part of. Requests of one stream must be decided in the order of their numbers.
+    /// The operation's stream. Requests of one stream must be decided in the order of their IDs.
     pub stream: u64,
-    /// What was asked.
-    pub done: Done,
-    /// When it was asked.
-    pub asked: u64,
-    /// When the client knew what came of it; `None` if it never did.
+    /// The request or the read.
+    pub done: OperationKind,
+    /// The time at which the client sent the request.
+    pub sent_at: u64,
+    /// The time of the reply, if one arrived.
     pub answered: Option<u64>,
-    /// What came of it.
+    /// The result that the client saw.
     pub outcome: Outcome,
 }
 
-/// What a client can do.
+/// The kind of an operation, with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
-    /// Have a request decided.
+pub enum OperationKind {
+    /// A request that the leader decides.
     Request(Action),
-    /// Wait for a barrier, then read a register where it is connected.
+    /// A read barrier, followed by a read of the register at the client's member.
     Read(Register),
 }
 
-/// What a client knows of what it did.
+/// The result of an operation, as its client sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The answer came.
+    /// A reply arrived.
     Replied {
-        /// The revision made or seen.
+        /// The revision that the operation created or read.
         revision: u64,
         /// The answer.
         answer: Answer,
     },
-    /// It was told that nothing was done.
+    /// The request failed and is never applied. The failure ends its stream.
     NotApplied,
-    /// The same, by a refusal that breaks no stream: what it asked for later is decided all the same.
+    /// The request is never applied, but later requests of its stream are still decided.
     Refused,
-    /// Nobody told it.
+    /// The request may or may not be applied.
     Unknown,
 }
 
-/// What happened at one revision.
+/// The cause of one revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// This request was done.
+    /// This request was applied.
     Request(RequestId),
-    /// This lease ran out.
+    /// This lease expired.
     Expired(i64),
 }
 
 impl Operation {
-    /// When it was over at the latest, for whoever must not assume that it was over sooner.
+    /// The latest time at which the operation can take effect. `u64::MAX` if its outcome is unknown.
     #[must_use]
-    pub fn over(&self) -> u64 {
+    pub fn ended_at(&self) -> u64 {
         match self.outcome {
             Outcome::Replied { .. } | Outcome::NotApplied | Outcome::Refused => self.answered.unwrap_or(u64::MAX),
             Outcome::Unknown => u64::MAX,
@@ -91,7 +91,7 @@ impl Operation {
 }
 
 impl Action {
-    /// Whether it may change something.
+    /// Whether the action can change the state.
     #[must_use]
     pub fn writes(&self) -> bool {
         !matches!(self, Action::Get { .. })

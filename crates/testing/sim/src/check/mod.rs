@@ -1,14 +1,13 @@
-//! Judges histories: what clients asked, when, and what they were told. It knows the registers' meaning (written
-//! down a second time in [`model`]) and nothing of members, logs or simulations, so that it can be wrong in its own
-//! ways only; its tests hold it against histories whose verdict is known.
+//! Linearizability checkers for the clients' history. They use their own [`model`] of the registers, and must not
+//! depend on members, logs or the simulation. So they share no bug with the code under test.
 //!
-//! - [`revision_order`]: every reply names a revision, so the ensemble itself claims an order. Checking a claimed
-//!   order is fast and holds for histories of any length and for requests that touch many registers.
-//! - [`wing_gong`]: searches for an order without believing any claim, for short histories of one register each.
+//! - [`revision_order`] verifies the order that the revisions in the replies claim. It is fast, and handles long
+//!   histories and requests with several registers.
+//! - [`wing_gong`] ignores the revisions and searches for an order. It handles short histories of one register.
 
 pub mod history;
 pub mod model;
 pub mod revision_order;
 pub mod wing_gong;
 
-pub use history::{Done, History, Operation, Outcome, Step};
+pub use history::{History, Operation, OperationKind, Outcome, Step};

@@ -7,19 +7,19 @@ use crate::registers::{Action, Answer, Register};
 /// The registers and leases after some history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Model {
-    /// What each register holds, and the lease it is attached to (0: none).
+    /// Each register's value and lease (0: none).
     registers: BTreeMap<Register, (u64, i64)>,
     leases: BTreeSet<i64>,
 }
 
 impl Model {
-    /// What a register holds.
+    /// The value of a register.
     #[must_use]
     pub fn holds(&self, register: Register) -> Option<u64> {
         self.registers.get(&register).map(|(value, _)| *value)
     }
 
-    /// Does something, and tells what the answer must be.
+    /// Applies an action, and returns the correct answer.
     pub fn act(&mut self, action: &Action) -> Answer {
         match action {
             Action::Get { register } => return Answer::Holds(self.holds(*register)),
@@ -65,7 +65,7 @@ impl Model {
         Answer::Done
     }
 
-    /// A lease ends, and what is attached to it goes. False if there is no such lease.
+    /// Ends a lease and deletes its registers. Returns false if the lease does not exist.
     pub fn expire(&mut self, lease: i64) -> bool {
         self.registers.retain(|_, (_, attached)| *attached != lease);
         self.leases.remove(&lease)

@@ -1,53 +1,53 @@
-//! Checks the order that the ensemble itself claims: every reply names the revision it made or saw, and the log names
-//! what was done at each revision. If the registers, taken through that order, answer as the clients were answered,
-//! and the order agrees with real time and with every stream, then the history is linearizable.
+//! Linearizability check by revisions, in O(n log n) time.
 //!
-//! Takes n log n time, so it judges histories of any length.
+//! Each reply names the revision that it created or read, and the log names the cause of each revision. The check
+//! replays that order on the model. The history is linearizable if the model gives the same replies, and the order
+//! agrees with real time and with each stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{Done, History, Operation, Outcome, Step};
+use super::history::{History, Operation, OperationKind, Outcome, Step};
 use super::model::Model;
 use crate::registers::{Action, Answer, RequestId};
 
-/// The revision of a state to which nothing was ever done.
+/// The revision of a new state.
 pub const FIRST_REVISION: u64 = 1;
 
-/// Why a history is not what it should be.
+/// A violation of a rule by a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
     /// The rule that does not hold.
     pub rule: Rule,
-    /// Where and how.
+    /// The affected requests and revisions, as text.
     pub detail: String,
 }
 
-/// What holds in every good history.
+/// A rule that every correct history satisfies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
     /// Revisions follow each other without a gap.
     Dense,
-    /// Whatever was done was asked for, and done once.
-    OnlyWhatWasAsked,
-    /// Whatever a client was told was done is in the log, at the revision it was told.
-    AcknowledgedIsDone,
-    /// Whatever a client was told was not done is not in the log.
-    RefusedIsNotDone,
-    /// Every answer is what the registers hold at its revision.
+    /// Each applied request was sent by a client, and is applied once.
+    OnlyRequestsAreApplied,
+    /// An acknowledged write is in the log, at the revision of its reply.
+    AcknowledgedIsApplied,
+    /// A request that failed as not applied is not in the log.
+    RefusedIsNotApplied,
+    /// Each reply matches the model at its revision.
     AnswersFollowTheOrder,
-    /// Whoever asked after another was answered comes later in the order.
+    /// An operation that begins after another has ended comes later in the order.
     OrderFollowsTime,
-    /// Requests of one stream are decided in the order in which they were asked, or not at all.
+    /// Requests of one stream are decided in the order in which they were sent, or not at all.
     StreamsAreFifo,
 }
 
-/// Judges a whole history.
+/// Checks a whole history.
 ///
 /// # Errors
 /// The first rule that does not hold.
 pub fn check(history: &History) -> Result<(), Anomaly> {
     steps_are_dense_and_asked_for(history)?;
-    acknowledged_is_done(history)?;
+    acknowledged_is_applied(history)?;
     answers_follow_the_order(history)?;
     order_follows_time(history)?;
     streams_are_fifo(history)
@@ -66,30 +66,33 @@ fn steps_are_dense_and_asked_for(history: &History) -> Result<(), Anomaly> {
         }
         let Step::Request(id) = step else { continue };
         if !done.insert(id) {
-            return Err(anomaly(Rule::OnlyWhatWasAsked, format!("request {id} was done again at revision {revision}")));
+            return Err(anomaly(
+                Rule::OnlyRequestsAreApplied,
+                format!("request {id} was done again at revision {revision}"),
+            ));
         }
         match history.operations.get(id).map(|operation| (&operation.done, operation.outcome)) {
-            Some((Done::Request(_), Outcome::NotApplied | Outcome::Refused)) => {
+            Some((OperationKind::Request(_), Outcome::NotApplied | Outcome::Refused)) => {
                 let detail = format!("request {id} is done at revision {revision}, but its client was told it was not");
-                return Err(anomaly(Rule::RefusedIsNotDone, detail));
+                return Err(anomaly(Rule::RefusedIsNotApplied, detail));
             }
-            Some((Done::Request(action), _)) if action.writes() => {}
+            Some((OperationKind::Request(action), _)) if action.writes() => {}
             _ => {
                 let detail = format!("revision {revision} was made by request {id}, which asks for no change");
-                return Err(anomaly(Rule::OnlyWhatWasAsked, detail));
+                return Err(anomaly(Rule::OnlyRequestsAreApplied, detail));
             }
         }
     }
     Ok(())
 }
 
-fn acknowledged_is_done(history: &History) -> Result<(), Anomaly> {
+fn acknowledged_is_applied(history: &History) -> Result<(), Anomaly> {
     for (&id, operation) in &history.operations {
         let Outcome::Replied { revision, answer: Answer::Done } = operation.outcome else { continue };
         if history.steps.get(&revision) != Some(&Step::Request(id)) {
             let found = history.steps.get(&revision);
             let detail = format!("request {id} was acknowledged at revision {revision}, where the log has {found:?}");
-            return Err(anomaly(Rule::AcknowledgedIsDone, detail));
+            return Err(anomaly(Rule::AcknowledgedIsApplied, detail));
         }
     }
     Ok(())
@@ -117,7 +120,9 @@ fn answers_follow_the_order(history: &History) -> Result<(), Anomaly> {
                 }
             }
             Step::Request(id) => {
-                let Done::Request(action) = &history.operations[&id].done else { unreachable!("checked before") };
+                let OperationKind::Request(action) = &history.operations[&id].done else {
+                    unreachable!("checked before")
+                };
                 let answer = model.act(action);
                 if answer != Answer::Done {
                     let detail = format!("request {id} ({action:?}) was done at {revision}, the model says {answer:?}");
@@ -137,7 +142,7 @@ fn answers_follow_the_order(history: &History) -> Result<(), Anomaly> {
     }
 }
 
-/// Compares what was answered at a revision with what the model says there.
+/// Compares the replies that read `revision` with the model.
 fn observed(
     model: &Model,
     revision: u64,
@@ -145,9 +150,9 @@ fn observed(
 ) -> Result<(), Anomaly> {
     for (id, operation, answer) in observers.into_iter().flatten() {
         let expected = match &operation.done {
-            Done::Read(register) => Answer::Holds(model.holds(*register)),
-            Done::Request(Action::Get { register }) => Answer::Holds(model.holds(*register)),
-            Done::Request(action) => model.clone().act(action),
+            OperationKind::Read(register) => Answer::Holds(model.holds(*register)),
+            OperationKind::Request(Action::Get { register }) => Answer::Holds(model.holds(*register)),
+            OperationKind::Request(action) => model.clone().act(action),
         };
         if answer != expected {
             let done = &operation.done;
@@ -158,35 +163,35 @@ fn observed(
     Ok(())
 }
 
-/// Where each operation stands in the order, if it is known: its revision, and whether it made it.
-fn places(history: &History) -> BTreeMap<RequestId, (u64, bool)> {
-    let mut places = BTreeMap::new();
+/// For each operation with a known position in the order: its revision, and whether it created that revision.
+fn positions(history: &History) -> BTreeMap<RequestId, (u64, bool)> {
+    let mut positions = BTreeMap::new();
     for (&id, operation) in &history.operations {
         if let Outcome::Replied { revision, answer } = operation.outcome {
-            places.insert(id, (revision, answer == Answer::Done));
+            positions.insert(id, (revision, answer == Answer::Done));
         }
     }
     for (&revision, step) in &history.steps {
         if let Step::Request(id) = *step {
-            places.insert(id, (revision, true));
+            positions.insert(id, (revision, true));
         }
     }
-    places
+    positions
 }
 
 fn order_follows_time(history: &History) -> Result<(), Anomaly> {
-    let places = places(history);
-    let placed = || places.iter().map(|(id, place)| (*id, &history.operations[id], *place));
-    let mut over: Vec<(u64, u64, RequestId)> =
-        placed().map(|(id, operation, (revision, _))| (operation.over(), revision, id)).collect();
-    over.sort_unstable();
-    let mut asked: Vec<(u64, RequestId, (u64, bool))> =
-        placed().map(|(id, operation, place)| (operation.asked, id, place)).collect();
-    asked.sort_unstable();
-    let mut over = over.into_iter().peekable();
+    let positions = positions(history);
+    let placed = || positions.iter().map(|(id, place)| (*id, &history.operations[id], *place));
+    let mut ended_at: Vec<(u64, u64, RequestId)> =
+        placed().map(|(id, operation, (revision, _))| (operation.ended_at(), revision, id)).collect();
+    ended_at.sort_unstable();
+    let mut sent_at: Vec<(u64, RequestId, (u64, bool))> =
+        placed().map(|(id, operation, place)| (operation.sent_at, id, place)).collect();
+    sent_at.sort_unstable();
+    let mut ended_at = ended_at.into_iter().peekable();
     let mut newest: Option<(u64, RequestId)> = None;
-    for (at, id, (revision, made)) in asked {
-        while let Some((_, earlier, whose)) = over.next_if(|(over, ..)| *over < at) {
+    for (at, id, (revision, made)) in sent_at {
+        while let Some((_, earlier, whose)) = ended_at.next_if(|(ended_at, ..)| *ended_at < at) {
             newest = newest.max(Some((earlier, whose)));
         }
         let Some((earlier, whose)) = newest else { continue };
@@ -200,13 +205,13 @@ fn order_follows_time(history: &History) -> Result<(), Anomaly> {
 }
 
 fn streams_are_fifo(history: &History) -> Result<(), Anomaly> {
-    let places = places(history);
-    // The newest revision of each stream, and the first of its requests that came to nothing.
+    let positions = positions(history);
+    // For each stream: its newest revision, and its first request that was lost.
     let mut streams: BTreeMap<u64, (u64, Option<RequestId>)> = BTreeMap::new();
     for (&id, operation) in &history.operations {
-        let Done::Request(action) = &operation.done else { continue };
+        let OperationKind::Request(action) = &operation.done else { continue };
         let (newest, lost) = streams.entry(operation.stream).or_default();
-        match places.get(&id) {
+        match positions.get(&id) {
             Some(&(revision, made)) => {
                 if let Some(lost) = lost {
                     let detail = format!("request {id} was decided, but {lost} of the same stream came to nothing");
@@ -219,8 +224,8 @@ fn streams_are_fifo(history: &History) -> Result<(), Anomaly> {
                 *newest = revision;
             }
             None if operation.outcome == Outcome::Refused || history.may_have_been_refused(operation) => {}
-            // What may have been decided without a change is not known to have been passed over: a refusal whose
-            // answer was lost leaves no trace.
+            // Only an unconditional put is known to be lost. Any other request may have been decided without a change,
+            // which leaves no trace in the log.
             None if matches!(action, Action::Put { lease: 0, .. }) => {
                 lost.get_or_insert(id);
             }

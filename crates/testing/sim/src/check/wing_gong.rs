@@ -1,43 +1,43 @@
-//! Searches for an order of a short history, without believing any order that is claimed: the algorithm of Wing and
-//! Gong with Lowe's memory of configurations seen before, walked over a doubly linked list of calls and returns.
+//! Linearizability check by search: the algorithm of Wing and Gong, with Lowe's cache of visited configurations. A
+//! *configuration* is a set of linearized calls with the resulting state.
 //!
-//! It judges one register at a time (linearizability is local: a history is linearizable if the part of each object
-//! is), so it is for registers that no request touches together with others and that no lease removes.
+//! Linearizability is a local property, so each register is checked alone. This works only for registers that no
+//! exchange and no lease touches.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::Hash;
 
-use super::history::{Done, History, Outcome};
+use super::history::{History, OperationKind, Outcome};
 use super::model::Model;
 use crate::registers::{Action, Answer, Register, RequestId};
 
-/// An object's meaning.
+/// The sequential specification of an object.
 pub trait Sequential {
-    /// What the object holds.
+    /// The object's state.
     type State: Clone + Eq + Hash + Default;
-    /// What is asked of it.
+    /// An operation with its arguments.
     type Call: Clone;
-    /// What it answers.
+    /// The result of an operation.
     type Return: Clone;
 
-    /// What the object holds after a call, if it can have been answered so. `None` as the answer: nobody knows it.
+    /// The state after `call`, or `None` if the call cannot return `answer`. An `answer` of `None` matches any result.
     fn step(state: &Self::State, call: &Self::Call, answer: Option<&Self::Return>) -> Option<Self::State>;
 }
 
 /// One call of one object.
 #[derive(Clone, Debug)]
 pub struct Call<M: Sequential> {
-    /// When it began.
-    pub asked: u64,
-    /// When it was over; `u64::MAX` if nobody knows.
-    pub over: u64,
-    /// What was asked.
+    /// The time of the invocation.
+    pub sent_at: u64,
+    /// The time of the return, or `u64::MAX` if it is unknown.
+    pub ended_at: u64,
+    /// The operation.
     pub call: M::Call,
-    /// What was answered, if anything was.
+    /// The result, if it is known.
     pub answer: Option<M::Return>,
 }
 
-/// What the search found.
+/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// An order exists.
@@ -82,7 +82,7 @@ pub fn search<M: Sequential>(calls: &[Call<M>], most: usize) -> Verdict {
                 }
             }
             Entry::Return => {
-                // The call of this return had to come before it and did not: the last choice was wrong.
+                // This return's call is not linearized yet, so backtrack.
                 let Some((position, before)) = chosen.pop() else { return Verdict::Violation };
                 state = before;
                 linearized.remove(position);
@@ -93,20 +93,20 @@ pub fn search<M: Sequential>(calls: &[Call<M>], most: usize) -> Verdict {
     }
 }
 
-/// How much work a search may be, for each register.
+/// The limits of the search for each register.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// So many calls of a history, from its beginning. What was not over when the last of them began counts as never
-    /// over: if the whole has an order, so has this part.
+    /// The number of calls to check, from the start. Calls that are still open at the cut count as never returning. So
+    /// the prefix is linearizable if the whole history is.
     pub calls: usize,
-    /// So many configurations.
+    /// The number of configurations to visit.
     pub configurations: usize,
 }
 
-/// Judges the beginning of the part of each register of which `judged` says yes.
+/// Checks a prefix of the history of each register that `judged` selects.
 ///
 /// # Errors
-/// A register without an order.
+/// The first register whose history is not linearizable.
 pub fn check(
     history: &History,
     judged: impl Fn(Register) -> bool,
@@ -115,8 +115,8 @@ pub fn check(
     let mut calls: BTreeMap<Register, Vec<Call<OneRegister>>> = BTreeMap::new();
     for (&id, operation) in &history.operations {
         let (register, call) = match &operation.done {
-            Done::Read(register) => (*register, Action::Get { register: *register }),
-            Done::Request(action) => match register_of(action) {
+            OperationKind::Read(register) => (*register, Action::Get { register: *register }),
+            OperationKind::Request(action) => match register_of(action) {
                 Some(register) => (register, action.clone()),
                 None => continue,
             },
@@ -130,7 +130,7 @@ pub fn check(
             Outcome::Unknown if !call.writes() => continue,
             Outcome::Unknown => None,
         };
-        let call = Call { asked: operation.asked, over: operation.over(), call: (id, call), answer };
+        let call = Call { sent_at: operation.sent_at, ended_at: operation.ended_at(), call: (id, call), answer };
         calls.entry(register).or_default().push(call);
     }
     let mut verdicts = BTreeMap::new();
@@ -147,11 +147,11 @@ pub fn check(
 
 /// Keeps the first calls of a history (they are in the order in which they began).
 fn shorten(calls: &mut Vec<Call<OneRegister>>, most: usize) {
-    let Some(end) = calls.get(most).map(|first_left_out| first_left_out.asked) else { return };
+    let Some(end) = calls.get(most).map(|first_left_out| first_left_out.sent_at) else { return };
     calls.truncate(most);
     calls.retain_mut(|call| {
-        if call.over >= end {
-            call.over = u64::MAX;
+        if call.ended_at >= end {
+            call.ended_at = u64::MAX;
             call.answer = None;
         }
         call.answer.is_some() || call.call.1.writes()
@@ -168,7 +168,7 @@ fn register_of(action: &Action) -> Option<Register> {
     }
 }
 
-/// A register by itself.
+/// The specification of a single register.
 #[derive(Clone, Debug)]
 pub struct OneRegister;
 
@@ -188,10 +188,11 @@ impl Sequential for OneRegister {
     }
 }
 
-/// Calls and returns in the order of time, from which a linearized call and its return are lifted and put back.
+/// A doubly linked list of calls and returns in time order. The search unlinks a linearized call with its return, and
+/// relinks both when it backtracks.
 struct List {
     entries: Vec<Entry>,
-    /// Where the call and the return of each position stand.
+    /// For each call, the index of its invocation in `entries`. `returns` has the index of its return.
     calls: Vec<usize>,
     returns: Vec<usize>,
     /// Links to the next and the previous entry; the end is `entries.len()`.
@@ -210,8 +211,8 @@ impl List {
         // At the same moment a call comes before a return: the two are concurrent.
         let mut moments: Vec<(u64, bool, usize)> = Vec::with_capacity(calls.len() * 2);
         for (position, call) in calls.iter().enumerate() {
-            moments.push((call.asked, false, position));
-            moments.push((call.over, true, position));
+            moments.push((call.sent_at, false, position));
+            moments.push((call.ended_at, true, position));
         }
         moments.sort_unstable();
         let length = moments.len();

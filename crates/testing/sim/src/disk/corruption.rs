@@ -1,16 +1,16 @@
-//! Corruption of a simulated disk, and the part of it that a member must detect.
+//! Silent corruption of a simulated disk, limited to the damage that a member must detect.
 //!
-//! Everything before the last acknowledged batch is shown to have been acknowledged by that batch, whatever becomes of it.
-//! Damage to the last batch itself is told from a torn write only by the mark behind it, which a loss of power may take:
-//! that is beyond what any log of one copy can promise, and not done here. Nor are both copies of a header at once, in the
-//! segment that is written: a member that cannot know what it promised refuses to start and is replaced.
+//! The last acknowledged batch proves that all earlier batches were acknowledged. Damage to the last batch itself
+//! differs from a torn write only by the marker after it, which a power loss may erase. No single log can detect that,
+//! so the last batch is never damaged here. Nor are both header copies of the active segment: such a member refuses to
+//! start and must be replaced.
 
 use log::memory::MisdirectedWrite;
 
 use super::{Disk, Found};
 use crate::rng::Rng;
 
-/// A segment's header block, in bytes; its header stands at its beginning.
+/// The size of the block that begins with a segment's header, in bytes.
 const HEADER_BLOCK: u64 = 4096;
 const HEADER: u64 = 64;
 /// A sector, in bytes.
@@ -20,140 +20,142 @@ const IDENTITY: &str = "identity";
 
 /// One of a member's two folders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// That of the log.
+pub enum Folder {
+    /// The folder of the log.
     Log,
-    /// That of the snapshots.
+    /// The folder of the snapshots.
     Snapshots,
 }
 
 impl Disk {
-    fn folder(&self, place: Place) -> &log::memory::MemoryStorage {
+    fn folder(&self, place: Folder) -> &log::memory::MemoryStorage {
         match place {
-            Place::Log => &self.log_folder,
-            Place::Snapshots => &self.snapshot_folder,
+            Folder::Log => &self.log_folder,
+            Folder::Snapshots => &self.snapshot_folder,
         }
     }
 
-    /// A batch was acknowledged; before it the log ended there, and now it ends here.
+    /// Records an acknowledged batch. `before` and `after` are ends of the log, as segment generation and offset.
     pub(super) fn appended(&mut self, before: (u64, u64), after: (u64, u64)) {
         self.written.extend([before, after]);
-        self.shown = if before.0 == after.0 { before.1 } else { HEADER_BLOCK };
+        self.last_batch_offset = if before.0 == after.0 { before.1 } else { HEADER_BLOCK };
     }
 
-    /// A start found the log to end here.
+    /// Records the end of the log that recovery found.
     pub(super) fn started(&mut self, place: (u64, u64), cut: bool) {
         if cut {
-            // Segments may have been written anew.
+            // Recovery may have rewritten segments.
             self.written.clear();
         }
         self.written.retain(|generation, _| *generation < place.0);
         self.written.extend([place]);
-        self.shown = 0;
+        self.last_batch_offset = 0;
     }
 
-    /// A place in a segment where damage must be told: file and offset.
-    fn place_in_log(&self, chance: &mut Rng) -> Option<(String, u64)> {
+    /// A random file and offset in the log at which a member must detect damage.
+    fn location_in_log(&self, rng: &mut Rng) -> Option<(String, u64)> {
         let newest = *self.written.last_key_value()?.0;
         let names = self.log_folder.names();
         let bounds = self.written.iter().map(|(generation, end)| {
-            let end = if *generation == newest { self.shown.min(*end) } else { *end };
+            let end = if *generation == newest { self.last_batch_offset.min(*end) } else { *end };
             (format!("{generation:020}{SEGMENT}"), end)
         });
         let places: Vec<(String, u64)> =
             bounds.filter(|(name, end)| *end > HEADER_BLOCK && names.contains(name)).collect();
-        let (name, end) = places.get(chance.position(places.len().max(1)))?.clone();
-        Some((name, chance.between(HEADER_BLOCK, end - 1)))
+        let (name, end) = places.get(rng.position(places.len().max(1)))?.clone();
+        Some((name, rng.between(HEADER_BLOCK, end - 1)))
     }
 
-    fn place_in_snapshots(&self, chance: &mut Rng) -> Option<(String, u64)> {
+    fn location_in_snapshots(&self, rng: &mut Rng) -> Option<(String, u64)> {
         let names: Vec<String> = self.snapshot_folder.names().into_iter().filter(|name| is_snapshot(name)).collect();
-        let name = names.get(chance.position(names.len().max(1)))?.clone();
+        let name = names.get(rng.position(names.len().max(1)))?.clone();
         let length = self.snapshot_folder.content(&name)?.len() as u64;
-        (length > 0).then(|| (name, chance.below(length)))
+        (length > 0).then(|| (name, rng.below(length)))
     }
 
-    fn place_in(&self, place: Place, chance: &mut Rng) -> Option<(String, u64)> {
+    fn location_in(&self, place: Folder, rng: &mut Rng) -> Option<(String, u64)> {
         match place {
-            Place::Log => self.place_in_log(chance),
-            Place::Snapshots => self.place_in_snapshots(chance),
+            Folder::Log => self.location_in_log(rng),
+            Folder::Snapshots => self.location_in_snapshots(rng),
         }
     }
 
-    /// Bits change at rest, in one place or a few. Says where.
-    pub fn rot(&mut self, place: Place, chance: &mut Rng) -> Option<String> {
-        let mut told = Vec::new();
-        for _ in 0..chance.magnitude(1, 4) {
-            let header = place == Place::Log && chance.percent(10);
-            let place_found = match chance.below(2) {
-                0 if header => Some((IDENTITY.to_owned(), chance.below(32))),
-                _ => self.place_in(place, chance),
+    /// Flips up to four stored bits. Returns their locations as text.
+    pub fn rot(&mut self, place: Folder, rng: &mut Rng) -> Option<String> {
+        let mut description = Vec::new();
+        for _ in 0..rng.magnitude(1, 4) {
+            let header = place == Folder::Log && rng.percent(10);
+            let place_found = match rng.below(2) {
+                0 if header => Some((IDENTITY.to_owned(), rng.below(32))),
+                _ => self.location_in(place, rng),
             };
             let Some((name, offset)) = place_found else { continue };
-            let offset = if header && name != IDENTITY { chance.below(HEADER) } else { offset };
-            // A second bit of the identity could leave nothing that proves whose it is.
+            let offset = if header && name != IDENTITY { rng.below(HEADER) } else { offset };
+            // After a second flip, the identity file might no longer identify its member.
             let again = name == IDENTITY && self.log_folder.corrupted_files().contains(&name);
-            if !again && self.folder(place).rot(&name, offset, 1 << chance.below(8)) {
-                told.push(format!("{name} at {offset}"));
+            if !again && self.folder(place).rot(&name, offset, 1 << rng.below(8)) {
+                description.push(format!("{name} at {offset}"));
             }
         }
-        (!told.is_empty()).then(|| told.join(", "))
+        (!description.is_empty()).then(|| description.join(", "))
     }
 
-    /// One of the next writes is acknowledged and does not stand where it should; somewhere else perhaps. Says where.
-    pub fn misdirect_next(&mut self, place: Place, misdirected: bool, chance: &mut Rng) -> Option<String> {
-        let lands = if misdirected { Some(self.place_in(place, chance)?) } else { None };
+    /// Makes the disk acknowledge a coming write but lose it, or store it elsewhere if `misdirected`. Returns a
+    /// description.
+    pub fn misdirect_next(&mut self, place: Folder, misdirected: bool, rng: &mut Rng) -> Option<String> {
+        let lands = if misdirected { Some(self.location_in(place, rng)?) } else { None };
         let lands = lands.map(|(name, offset)| (name, offset - offset % SECTOR));
         let (suffix, from) = match place {
-            Place::Log => (SEGMENT, HEADER_BLOCK),
-            Place::Snapshots => ("", 0),
+            Folder::Log => (SEGMENT, HEADER_BLOCK),
+            Folder::Snapshots => ("", 0),
         };
-        // A sector that holds a header's end lies before the records.
+        // The write must not land in the header block.
         let lands = lands.filter(|(_, offset)| *offset >= from);
-        let told = format!("a write to {place:?} goes to {lands:?}");
-        let late = place == Place::Log;
-        self.folder(place).misdirect_next(MisdirectedWrite { suffix, from, lands, late, seed: chance.next() });
-        Some(told)
+        let description = format!("a write to {place:?} goes to {lands:?}");
+        let late = place == Folder::Log;
+        self.folder(place).misdirect_next(MisdirectedWrite { suffix, from, lands, late, seed: rng.next() });
+        Some(description)
     }
 
-    /// A sector or several cannot be read, or nothing of a file. Says where.
-    pub fn lose_sectors(&mut self, place: Place, chance: &mut Rng) -> Option<String> {
-        let (name, offset) = self.place_in(place, chance)?;
-        self.has_unreadable_file = chance.percent(50);
+    /// Makes some sectors or a whole file unreadable. Returns their location as text.
+    pub fn lose_sectors(&mut self, place: Folder, rng: &mut Rng) -> Option<String> {
+        let (name, offset) = self.location_in(place, rng)?;
+        self.has_unreadable_file = rng.percent(50);
         if self.has_unreadable_file {
             let length = self.folder(place).content(&name)?.len();
             self.folder(place).make_unreadable(&name, 0..length);
             return Some(format!("all of {name}"));
         }
         let begin = offset - offset % SECTOR;
-        let end = (begin + SECTOR * chance.magnitude(1, 4)).min(self.end_of(place, &name));
+        let end = (begin + SECTOR * rng.magnitude(1, 4)).min(self.end_of(place, &name));
         let index = |at: u64| usize::try_from(at).ok();
         self.folder(place).make_unreadable(&name, index(begin)?..index(end)?);
         Some(format!("{name} from {begin} to {end}"))
     }
 
-    /// Where what must be told ends in this file.
-    fn end_of(&self, place: Place, name: &str) -> u64 {
+    /// The offset up to which a member must detect damage in this file.
+    fn end_of(&self, place: Folder, name: &str) -> u64 {
         let generation = name.strip_suffix(SEGMENT).and_then(|digits| digits.parse::<u64>().ok());
         match (place, generation.and_then(|generation| self.written.get_key_value(&generation))) {
-            (Place::Log, Some((generation, _)))
+            (Folder::Log, Some((generation, _)))
                 if self.written.last_key_value().is_some_and(|last| last.0 == generation) =>
             {
-                self.shown
+                self.last_batch_offset
             }
-            (Place::Log, Some((_, end))) => *end,
+            (Folder::Log, Some((_, end))) => *end,
             _ => self.folder(place).content(name).map_or(0, |content| content.len() as u64),
         }
     }
 
-    /// Whether nothing can be read of a file.
+    /// Whether a whole file is unreadable.
     #[must_use]
     pub fn has_unreadable_file(&self) -> bool {
         self.has_unreadable_file
     }
 
-    /// Every sector can be read again: as it was, or replaced by an empty one. A disk that did not answer at all has lost nothing.
-    pub fn find_sectors(&mut self, as_zeros: bool) {
+    /// Makes all sectors readable again, with their old content or with zeros. A wholly unreadable file keeps its
+    /// content.
+    pub fn restore_sectors(&mut self, as_zeros: bool) {
         let as_zeros = as_zeros && !std::mem::take(&mut self.has_unreadable_file);
         for folder in [&self.log_folder, &self.snapshot_folder] {
             folder.make_readable(as_zeros);
@@ -161,17 +163,17 @@ impl Disk {
     }
 
     /// The next read of a file fails.
-    pub fn fail_next_read(&mut self, place: Place) {
+    pub fn fail_next_read(&mut self, place: Folder) {
         self.folder(place).fail_next(log::Operation::Read, std::io::ErrorKind::Other);
     }
 
-    /// Files that cannot be read as a whole.
+    /// The files with unreadable sectors.
     #[must_use]
     pub fn unreadable(&self) -> Vec<String> {
         [self.log_folder.unreadable(), self.snapshot_folder.unreadable()].concat()
     }
 
-    /// Files of the log, its identity and the snapshots that hold something else than was written.
+    /// The segments, snapshots and identity file whose content differs from the written bytes.
     #[must_use]
     pub fn corrupted_files(&self) -> Vec<String> {
         let log =
@@ -179,9 +181,9 @@ impl Disk {
         log.chain(self.snapshot_folder.corrupted_files().into_iter().filter(|name| is_snapshot(name))).collect()
     }
 
-    /// Whether nothing of it is damaged, or about to be.
+    /// Whether the disk has no damage and no pending misdirected write.
     #[must_use]
-    pub fn is_whole(&self) -> bool {
+    pub fn is_intact(&self) -> bool {
         self.corrupted_files().is_empty()
             && self.unreadable().is_empty()
             && !self.log_folder.has_misdirected_write()
@@ -194,24 +196,24 @@ impl Disk {
         name == IDENTITY
     }
 
-    /// Handles of their own on both folders, the log's first, for whoever reads beside the member.
+    /// New handles on the log folder and the snapshot folder, in that order.
     #[must_use]
     pub fn handles(&self) -> [log::memory::MemoryStorage; 2] {
         [self.log_folder.clone(), self.snapshot_folder.clone()]
     }
 
-    /// Moves a snapshot that is of no use out of the way, as the scrub's thread does.
+    /// Moves a damaged snapshot aside, as the scrub's thread does.
     ///
     /// # Errors
-    /// The storage's own.
+    /// The storage fails.
     pub fn set_aside(&mut self, name: &str, problem: std::io::Error) -> std::io::Result<()> {
         self.snapshots.as_mut().map_or(Ok(()), |snapshots| snapshots.set_aside(name, problem))
     }
 
-    /// What a start would find after a loss of power, on a copy: nothing of this disk is changed.
+    /// Runs recovery on a copy of the disk after a simulated power loss. This disk does not change.
     ///
     /// # Errors
-    /// What the member would say and end with.
+    /// The error with which the member would exit.
     pub fn dry_run_recovery(
         &self,
         options: &node::Options,

@@ -6,10 +6,10 @@ use raft::Index;
 use super::{Invariant, Ledger, Verdict, ensure};
 use crate::registers::{Answer, Reply, RequestId};
 
-/// A decision reaches its client only after everything it saw or made is committed.
+/// A reply is sent only after the revision that the request read or created is committed.
 ///
 /// # Errors
-/// It comes sooner.
+/// The invariant is violated.
 pub fn replies_are_sent_after_commit(request: RequestId, reply: &Reply, ledger: &Ledger) -> Verdict {
     const NAME: Invariant = Invariant::RepliesFollowCommit;
     if reply.answer == Answer::Done {
@@ -24,53 +24,48 @@ pub fn replies_are_sent_after_commit(request: RequestId, reply: &Reply, ledger: 
     })
 }
 
-/// A member answers its client only after it applied what the answer rests on.
+/// A member replies only after it has applied the revision of the reply.
 ///
 /// # Errors
-/// It answers sooner.
-pub fn replies_are_applied_where_they_are_given(
-    id: NodeId,
-    request: RequestId,
-    reply: &Reply,
-    published_revision: u64,
-) -> Verdict {
-    ensure(reply.revision <= published_revision, Invariant::RepliesAreApplied, || {
+/// The invariant is violated.
+pub fn replies_follow_local_apply(id: NodeId, request: RequestId, reply: &Reply, published_revision: u64) -> Verdict {
+    ensure(reply.revision <= published_revision, Invariant::RepliesFollowLocalApply, || {
         format!("{id} answers {request} at revision {}, and has applied {published_revision}", reply.revision)
     })
 }
 
-/// A request that "was not applied" never is.
+/// A request that fails as "not applied" is never applied.
 ///
 /// # Errors
-/// It was.
-pub fn not_applied_is_never_applied(request: RequestId, done: Option<(Index, u64)>) -> Verdict {
-    ensure(done.is_none(), Invariant::NotAppliedIsNeverApplied, || {
+/// The invariant is violated.
+pub fn rejected_requests_are_never_applied(request: RequestId, done: Option<(Index, u64)>) -> Verdict {
+    ensure(done.is_none(), Invariant::RejectedRequestsAreNeverApplied, || {
         format!("request {request} was said not to be applied, it is at {done:?}")
     })
 }
 
-/// No request is answered twice, and nothing is answered that was not asked.
+/// Each reply belongs to a pending request, so no request gets two replies.
 ///
 /// # Errors
-/// One is.
-pub fn requests_are_answered_once(id: NodeId, tag: u64, waited: bool) -> Verdict {
-    ensure(waited, Invariant::RequestsAreAnsweredOnce, || format!("{id} answers {tag}, for which nobody waits"))
+/// The invariant is violated.
+pub fn requests_get_at_most_one_reply(id: NodeId, tag: u64, waited: bool) -> Verdict {
+    ensure(waited, Invariant::RequestsGetAtMostOneReply, || format!("{id} answers {tag}, for which nobody waits"))
 }
 
-/// Every request gets an answer in time.
+/// Every request gets a reply in time.
 ///
 /// # Errors
-/// Some wait for ever.
-pub fn requests_are_answered(id: NodeId, waiting: usize) -> Verdict {
-    ensure(waiting == 0, Invariant::RequestsAreAnswered, || format!("{waiting} requests to {id} wait for ever"))
+/// The invariant is violated.
+pub fn requests_get_replies_in_time(id: NodeId, waiting: usize) -> Verdict {
+    ensure(waiting == 0, Invariant::RequestsGetRepliesInTime, || format!("{waiting} requests to {id} wait for ever"))
 }
 
 /// A read after a barrier sees every write that was acknowledged before the barrier began.
 ///
 /// # Errors
-/// It sees less.
-pub fn reads_after_a_barrier_are_fresh(id: NodeId, acknowledged_before: u64, seen: u64) -> Verdict {
-    ensure(seen >= acknowledged_before, Invariant::ReadsAreFresh, || {
+/// The invariant is violated.
+pub fn reads_see_acknowledged_writes(id: NodeId, acknowledged_before: u64, seen: u64) -> Verdict {
+    ensure(seen >= acknowledged_before, Invariant::ReadsSeeAcknowledgedWrites, || {
         format!("{id} reads at revision {seen}, {acknowledged_before} was acknowledged before the barrier began")
     })
 }

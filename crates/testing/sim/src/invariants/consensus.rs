@@ -1,4 +1,4 @@
-//! Raft's own invariants.
+//! Safety invariants of Raft. A *ballot* is a member's term and its vote in that term.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use raft::{Ballot, Entry, Index, LogId, Term, Write};
 use super::ledger::digest;
 use super::{Invariant, Ledger, Verdict, View, ensure, must};
 
-/// What is known of an entry that was ever written by anybody.
+/// The record of an entry that any member has written.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen {
-    /// Tells its content from others.
+    /// A hash of the entry's content.
     pub(super) digest: u64,
     previous: LogId,
-    /// When it was written first, in true nanoseconds.
+    /// The time of the first write, in simulated nanoseconds.
     pub at: u64,
 }
 
@@ -24,17 +24,16 @@ pub type Entries = BTreeMap<LogId, Seen>;
 /// At most one member leads in a term.
 ///
 /// # Errors
-/// Two do.
+/// The invariant is violated.
 pub fn one_leader_per_term(leaders: &mut BTreeMap<Term, NodeId>, term: Term, id: NodeId) -> Verdict {
     let leader = *leaders.entry(term).or_insert(id);
     ensure(leader == id, Invariant::OneLeaderPerTerm, || format!("{leader} and {id} both lead term {term}"))
 }
 
-/// If two logs hold an entry with the same identity, they are equal up to it: whoever writes an entry writes the same
-/// content behind the same entry as everybody else.
+/// Raft's log matching property: entries with the same index and term have the same content and the same predecessor.
 ///
 /// # Errors
-/// They differ.
+/// The invariant is violated.
 pub fn logs_match(entries: &mut Entries, now: u64, writer: NodeId, previous: LogId, entry: &Entry<Batch>) -> Verdict {
     let id = LogId::new(entry.term, previous.index.next());
     let found = Seen { digest: digest(&entry.body), previous, at: now };
@@ -44,20 +43,20 @@ pub fn logs_match(entries: &mut Entries, now: u64, writer: NodeId, previous: Log
     })
 }
 
-/// Terms never go back, and a vote never changes within a term.
+/// A member's term never decreases, and its vote never changes within a term.
 ///
 /// # Errors
-/// They do.
-pub fn ballots_move_forward(id: NodeId, before: Ballot, after: Ballot) -> Verdict {
+/// The invariant is violated.
+pub fn terms_and_votes_never_regress(id: NodeId, before: Ballot, after: Ballot) -> Verdict {
     let forward =
         after.term > before.term || (after.term == before.term && (before.vote.is_none() || before.vote == after.vote));
-    ensure(forward, Invariant::BallotsMoveForward, || format!("{id} goes from {before} to {after}"))
+    ensure(forward, Invariant::TermsAndVotesNeverRegress, || format!("{id} goes from {before} to {after}"))
 }
 
-/// A leader only appends to its log.
+/// A leader never truncates its own log.
 ///
 /// # Errors
-/// It cuts it.
+/// The invariant is violated.
 pub fn leaders_only_append(id: NodeId, led: Option<Term>, write: &Write<Batch>) -> Verdict {
     let Some(term) = led else { return Ok(()) };
     ensure(write.cut.is_none(), Invariant::LeadersOnlyAppend, || {
@@ -65,41 +64,43 @@ pub fn leaders_only_append(id: NodeId, led: Option<Term>, write: &Write<Batch>) 
     })
 }
 
-/// Whatever is committed is not cut off again, unless a snapshot that covers it takes its place in the same write.
+/// No member truncates a committed entry, unless the same write installs a snapshot that covers the entry.
 ///
 /// # Errors
-/// It is.
-pub fn committed_entries_are_not_cut(id: NodeId, commit: Index, write: &Write<Batch>) -> Verdict {
+/// The invariant is violated.
+pub fn committed_entries_are_never_truncated(id: NodeId, commit: Index, write: &Write<Batch>) -> Verdict {
     let covered = write.base.as_ref().is_some_and(|base| base.last.index >= commit);
     let cut = write.cut.filter(|&cut| cut <= commit && !covered);
-    ensure(cut.is_none(), Invariant::CommittedEntriesAreNotCut, || format!("{id} cuts {cut:?}, committed is {commit}"))
+    ensure(cut.is_none(), Invariant::CommittedEntriesAreNeverTruncated, || {
+        format!("{id} cuts {cut:?}, committed is {commit}")
+    })
 }
 
-/// Entries follow each other without a gap.
+/// Applies `write` to the view, and checks that it continues the log without a gap.
 ///
 /// # Errors
-/// There is one, or a write does not fit for another reason.
+/// The invariant is violated.
 pub fn logs_have_no_gap(id: NodeId, view: &mut View, write: Write<Batch>) -> Verdict {
     must(view.log.absorb(write), Invariant::LogsHaveNoGap, || id.to_string())
 }
 
-/// Whatever was committed in an earlier term is in the log of every leader.
+/// A leader's log holds all entries that were committed in earlier terms.
 ///
 /// # Errors
-/// It is not.
-pub fn leaders_hold_what_is_committed(id: NodeId, term: Term, view: &View, ledger: &Ledger) -> Verdict {
-    // The last such entry is enough: logs match up to it if they match in it.
+/// The invariant is violated.
+pub fn leaders_hold_all_committed_entries(id: NodeId, term: Term, view: &View, ledger: &Ledger) -> Verdict {
+    // By log matching, it is enough to check the last such entry.
     let Some(due) = ledger.decided().iter().rev().find(|decided| decided.known_in < term) else { return Ok(()) };
     let held = view.held_at(due.id.index);
-    ensure(held == Some(due.id.term) || view.covers(due.id.index), Invariant::LeadersHoldWhatIsCommitted, || {
+    ensure(held == Some(due.id.term) || view.covers(due.id.index), Invariant::LeadersHoldAllCommittedEntries, || {
         format!("{id} leads term {term} without the committed entry {}; it has {held:?} there", due.id)
     })
 }
 
-/// What is committed at a place never changes, whoever knows of it.
+/// All members commit the same entry at each index.
 ///
 /// # Errors
-/// It does.
+/// The invariant is violated.
 pub fn committed_entries_never_change(id: NodeId, entry: &Entry<Batch>, index: Index, ledger: &Ledger) -> Verdict {
     let Some(decided) = ledger.at(index) else { return Ok(()) };
     let same = decided.id.term == entry.term && decided.digest == digest(&entry.body);
@@ -108,17 +109,17 @@ pub fn committed_entries_never_change(id: NodeId, entry: &Entry<Batch>, index: I
     })
 }
 
-/// Committed, applied and the log's end stand in order and never go back while a process runs.
+/// Log base <= applied index <= commit index <= last index. The middle two never decrease while a process runs.
 ///
 /// # Errors
-/// They do not.
-pub fn progress_is_ordered(id: NodeId, view: &View, marks: &raft::LogPositions) -> Verdict {
+/// The invariant is violated.
+pub fn log_indexes_are_ordered(id: NodeId, view: &View, marks: &raft::LogPositions) -> Verdict {
     let ordered = marks.base.index <= marks.applied
         && marks.applied <= marks.commit
         && marks.commit <= marks.last.index
         && view.commit <= marks.commit
         && view.applied <= marks.applied;
-    ensure(ordered, Invariant::ProgressIsOrdered, || {
+    ensure(ordered, Invariant::LogIndexesAreOrdered, || {
         let base = marks.base;
         let applied = marks.applied;
         let commit = marks.commit;

@@ -1,4 +1,5 @@
-//! Damage on disks: it is found, told from what a crash leaves, never spoken over, and healed.
+//! Invariants of disk corruption. A member detects it, distinguishes it from a torn write, and never acts as if it had
+//! not acknowledged the lost entries.
 
 use std::collections::BTreeMap;
 
@@ -10,86 +11,86 @@ use super::ledger::digest;
 use super::{Invariant, Ledger, Verdict, View, ensure, must};
 use crate::disk::Found;
 
-/// A disk that was not harmed is not said to be.
+/// Neither recovery nor the scrub reports damage on an intact disk.
 ///
 /// # Errors
-/// It is.
-pub fn whole_disks_raise_no_alarm(id: NodeId, harmed: bool, findings: &[String]) -> Verdict {
-    ensure(harmed || findings.is_empty(), Invariant::WholeDisksRaiseNoAlarm, || {
+/// The invariant is violated.
+pub fn intact_disks_report_no_damage(id: NodeId, corrupted: bool, findings: &[String]) -> Verdict {
+    ensure(corrupted || findings.is_empty(), Invariant::IntactDisksReportNoDamage, || {
         format!("{id} finds damage on a disk that nothing was done to: {findings:?}")
     })
 }
 
-/// A start that fails because something cannot be read says what.
+/// A start that fails on a read error names the file.
 ///
 /// # Errors
-/// It names no file.
+/// The invariant is violated.
 pub fn failed_reads_name_their_file(id: NodeId, why: &str) -> Verdict {
     let named = [".segment", "snapshot", "identity"].iter().any(|part| why.contains(part));
     ensure(named, Invariant::FailedReadsNameTheirFile, || format!("{id}: {why}"))
 }
 
-/// A start on a harmed disk finds the newest ballot that was acknowledged; and if it does not find every entry that was, it
-/// knows up to where it once had them. What it finds beside that is what somebody once wrote.
+/// Recovery of a corrupted disk finds the last acknowledged term and vote, and only entries that a member once wrote.
+/// If acknowledged entries are lost, recovery knows how far the log reached.
 ///
-/// Gives the last entry that it owes, if it owes any.
+/// Returns the entry up to which the member must refill its log, if entries are lost.
 ///
 /// # Errors
-/// It takes what it lost for what never was, or finds what never was.
-pub fn lost_writes_are_owed(
+/// The invariant is violated.
+pub fn lost_writes_are_detected(
     id: NodeId,
     found: &Recovered<Batch>,
     before: &View,
-    doubtful: &[Write<Batch>],
+    unacknowledged: &[Write<Batch>],
     entries: &Entries,
 ) -> Result<Option<LogId>, super::Violation> {
     let acknowledged = &before.durable;
-    let newer = doubtful.iter().filter_map(|write| write.ballot);
+    let newer = unacknowledged.iter().filter_map(|write| write.ballot);
     let same = [acknowledged.ballot].into_iter().chain(newer).any(|ballot| ballot == found.ballot);
-    ensure(same, Invariant::LostWritesAreOwed, || {
+    ensure(same, Invariant::LostWritesAreDetected, || {
         format!("{id} finds {}, acknowledged was {}", found.ballot, acknowledged.ballot)
     })?;
     let last = found.last();
-    let due = acknowledged.last().max(before.owed.unwrap_or_default());
-    let owes = last < due;
-    ensure(!owes || found.missing >= Some(due), Invariant::LostWritesAreOwed, || {
+    let due = acknowledged.last().max(before.must_recover_to.unwrap_or_default());
+    let lacks_entries = last < due;
+    ensure(!lacks_entries || found.missing >= Some(due), Invariant::LostWritesAreDetected, || {
         format!(
             "{id} finds entries up to {last} and misses {:?}; it had acknowledged entries up to {due}",
             found.missing
         )
     })?;
     known(id, found.base.last.index, &found.entries, entries)?;
-    Ok(found.missing.or(owes.then_some(due)))
+    Ok(found.missing.or(lacks_entries.then_some(due)))
 }
 
-/// Entries that are found are such as somebody once wrote.
+/// Checks that a member once wrote each recovered entry.
 fn known(id: NodeId, base: Index, found: &[Entry<Batch>], entries: &Entries) -> Verdict {
     let mut index = base;
     for entry in found {
         index = index.next();
         let place = LogId::new(entry.term, index);
         let seen = entries.get(&place).is_some_and(|seen| seen.digest == digest(&entry.body));
-        ensure(seen, Invariant::LostWritesAreOwed, || format!("{id} finds an entry {place} that nobody wrote"))?;
+        ensure(seen, Invariant::LostWritesAreDetected, || format!("{id} finds an entry {place} that nobody wrote"))?;
     }
     Ok(())
 }
 
-/// Where the logs of candidates ended, by their own word, when they asked for votes in a term.
+/// The last log entry that each candidate claimed in its vote requests of a term.
 pub type Candidates = BTreeMap<(NodeId, Term), LogId>;
 
-/// Who owes entries that it once acknowledged votes only for who has them, and neither asks for votes nor leads.
+/// A member that lost acknowledged entries does not campaign, and votes only for candidates that have them.
 ///
 /// # Errors
-/// It does.
+/// The invariant is violated.
 pub fn lost_entries_restrict_votes(
     id: NodeId,
-    owed: Option<LogId>,
+    must_recover_to: Option<LogId>,
     leads: bool,
     message: Option<&PeerMessage>,
     candidates: &Candidates,
 ) -> Verdict {
-    let Some(owed) = owed else { return Ok(()) };
-    let lacks = |candidate: NodeId, term| candidates.get(&(candidate, term)).is_none_or(|&last| last < owed);
+    let Some(must_recover_to) = must_recover_to else { return Ok(()) };
+    let lacks = |candidate: NodeId, term| candidates.get(&(candidate, term)).is_none_or(|&last| last < must_recover_to);
     let wrong = match message {
         Some(PeerMessage::Raft(envelope)) => match envelope.message {
             Message::RequestVote { .. } => true,
@@ -99,27 +100,31 @@ pub fn lost_entries_restrict_votes(
         _ => leads,
     };
     ensure(!wrong, Invariant::LostEntriesRestrictVotes, || {
-        format!("{id} owes entries up to {owed}, and leads, campaigns or votes for who lacks them: {message:?}")
+        format!(
+            "{id} owes entries up to {must_recover_to}, and leads, campaigns or votes for who lacks them: {message:?}"
+        )
     })
 }
 
-/// A received snapshot holds what was decided up to its entry.
+/// A snapshot that a member accepts from a peer holds the committed state at its index.
 ///
 /// # Errors
-/// It holds something else.
-pub fn snapshots_arrive_whole(id: NodeId, last: LogId, hash: u128, ledger: &Ledger) -> Verdict {
+/// The invariant is violated.
+pub fn received_snapshots_match_committed_state(id: NodeId, last: LogId, hash: u128, ledger: &Ledger) -> Verdict {
     let decided = ledger.at(last.index).map(|decided| (decided.id, decided.hash));
-    ensure(last == LogId::default() || decided == Some((last, hash)), Invariant::SnapshotsArriveWhole, || {
-        format!("{id} keeps a snapshot of {last} with hash {hash:032x}, decided was {decided:?}")
-    })
+    ensure(
+        last == LogId::default() || decided == Some((last, hash)),
+        Invariant::ReceivedSnapshotsMatchCommittedState,
+        || format!("{id} keeps a snapshot of {last} with hash {hash:032x}, decided was {decided:?}"),
+    )
 }
 
-/// What a start would find on a disk is what was decided and acknowledged, all of it, without a finding.
+/// At the end of a run, recovery after a power loss would find all acknowledged data and no damage.
 ///
 /// # Errors
-/// It is not.
-pub fn disks_end_whole(id: NodeId, found: &Found, durable: &Recovered<Batch>, ledger: &Ledger) -> Verdict {
-    const NAME: Invariant = Invariant::DisksEndWhole;
+/// The invariant is violated.
+pub fn disks_are_intact_at_the_end(id: NodeId, found: &Found, durable: &Recovered<Batch>, ledger: &Ledger) -> Verdict {
+    const NAME: Invariant = Invariant::DisksAreIntactAtTheEnd;
     let missing = found.consensus.missing;
     let findings = &found.findings;
     ensure(missing.is_none() && findings.is_empty(), NAME, || format!("{id}: misses {missing:?}, finds {findings:?}"))?;

@@ -1,4 +1,4 @@
-//! Nothing is promised that a crash can take back.
+//! Invariants of durability: a member acknowledges nothing that a crash can undo.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,15 +7,14 @@ use raft::{Ballot, Envelope, LogId, Membership, Message, Recovered, Term, Write}
 
 use super::{Invariant, Verdict, View, ensure, list, violation};
 
-/// A vote is on disk before it is given; or the disk holds a later term, so that no other vote can ever be given in
-/// that one.
+/// A vote is on disk before it is sent. A later term on disk is enough too, because that prevents a second vote.
 ///
 /// # Errors
-/// It is not, or another vote was given before.
+/// The invariant is violated.
 pub fn votes_are_durable_before_they_are_sent(view: &mut View, envelope: &Envelope<Batch>) -> Verdict {
     let Message::RequestVoteResponse { asked, refusal: None } = envelope.message else { return Ok(()) };
     let durable = view.votes.get(&asked) == Some(&envelope.to) || view.durable.ballot.term > asked;
-    ensure(durable, Invariant::VotesAreDurable, || {
+    ensure(durable, Invariant::VotesAreDurableBeforeSent, || {
         format!("{} votes for {} in term {asked}, its disk holds {}", envelope.from, envelope.to, view.durable.ballot)
     })?;
     one_vote_per_term(envelope.from, &mut view.votes, Ballot { term: asked, vote: Some(envelope.to) })
@@ -24,15 +23,15 @@ pub fn votes_are_durable_before_they_are_sent(view: &mut View, envelope: &Envelo
 /// Entries are on disk before they are acknowledged.
 ///
 /// # Errors
-/// They are not.
+/// The invariant is violated.
 pub fn entries_are_durable_before_they_are_acknowledged(
     view: &View,
     leader: Option<&View>,
     envelope: &Envelope<Batch>,
 ) -> Verdict {
-    const NAME: Invariant = Invariant::EntriesAreDurable;
+    const NAME: Invariant = Invariant::EntriesAreDurableBeforeAcknowledged;
     let Message::AppendAccepted { matched } = envelope.message else { return Ok(()) };
-    // What it promised in an earlier term may have been cut by a later leader since.
+    // A later leader may have truncated the entries that the member acknowledged in an earlier term.
     if envelope.term != view.term {
         return Ok(());
     }
@@ -47,10 +46,10 @@ pub fn entries_are_durable_before_they_are_acknowledged(
     })
 }
 
-/// A leader's own vote is on its disk: else it could vote for another in the same term after a crash.
+/// A leader's own vote is on its disk. Otherwise it could vote for another member in the same term after a crash.
 ///
 /// # Errors
-/// It is not.
+/// The invariant is violated.
 pub fn leaders_have_voted_durably(id: NodeId, term: Term, view: &View) -> Verdict {
     let durable = view.votes.get(&term);
     ensure(durable == Some(&id), Invariant::LeadersHaveVotedDurably, || {
@@ -58,13 +57,13 @@ pub fn leaders_have_voted_durably(id: NodeId, term: Term, view: &View) -> Verdic
     })
 }
 
-/// Whatever is committed is on the disks of a majority.
+/// A committed entry is on the disks of a majority.
+///
+/// A membership takes effect as soon as it is appended. So the majority may be of either of `memberships`: the last
+/// committed one, or the newest one in the log of the member that reports the commit.
 ///
 /// # Errors
-/// It is not.
-///
-/// The membership in force when its leader counted was the last one decided before it, or the newest that whoever knows
-/// of it has in its log: a membership is in force as soon as it is appended.
+/// The invariant is violated.
 pub fn committed_means_durable_on_a_majority(
     entry: LogId,
     views: &BTreeMap<NodeId, View>,
@@ -75,17 +74,17 @@ pub fn committed_means_durable_on_a_majority(
     let decides = |membership: &&Membership| {
         majority(&membership.voters) && (membership.outgoing.is_empty() || majority(&membership.outgoing))
     };
-    ensure(memberships.iter().any(decides), Invariant::CommittedMeansDurable, || {
+    ensure(memberships.iter().any(decides), Invariant::CommittedEntriesAreDurableOnMajority, || {
         let holders: Vec<NodeId> = views.keys().copied().filter(holds).collect();
         let voters = memberships.map(|membership| (&membership.voters, &membership.outgoing));
         format!("entry {entry} is committed, only the disks of {holders:?} hold it; voters are {voters:?}")
     })
 }
 
-/// Within a term a disk never holds two votes, whatever happened to it.
+/// A member votes for at most one candidate in a term, even across restarts.
 ///
 /// # Errors
-/// It does.
+/// The invariant is violated.
 pub fn one_vote_per_term(id: NodeId, votes: &mut BTreeMap<Term, NodeId>, ballot: Ballot) -> Verdict {
     let Some(vote) = ballot.vote else { return Ok(()) };
     let first = *votes.entry(ballot.term).or_insert(vote);
@@ -94,15 +93,15 @@ pub fn one_vote_per_term(id: NodeId, votes: &mut BTreeMap<Term, NodeId>, ballot:
     })
 }
 
-/// A start finds what was acknowledged, and besides only a first part of what was under way.
+/// Recovery finds all acknowledged writes, followed by at most a prefix of the unacknowledged writes.
 ///
 /// # Errors
-/// It finds less, or something else.
+/// The invariant is violated.
 pub fn acknowledged_writes_are_recovered(
     id: NodeId,
     found: &Recovered<Batch>,
     acknowledged: &Recovered<Batch>,
-    doubtful: &[Write<Batch>],
+    unacknowledged: &[Write<Batch>],
 ) -> Verdict {
     const NAME: Invariant = Invariant::AcknowledgedWritesAreRecovered;
     let same = |due: &Recovered<Batch>| {
@@ -110,9 +109,9 @@ pub fn acknowledged_writes_are_recovered(
             && due.base == found.base
             && due.entries == found.entries
     };
-    list::looked_at(NAME);
+    list::count_check(NAME);
     let mut due = acknowledged.clone();
-    let mut rest = doubtful.iter();
+    let mut rest = unacknowledged.iter();
     while !same(&due) {
         let Some(write) = rest.next() else {
             let ballot = found.ballot;
@@ -126,7 +125,7 @@ pub fn acknowledged_writes_are_recovered(
                 format!(
                     "{id} finds {ballot} and entries from {base} to {last}; acknowledged were {due_ballot} and {due_base} \
                  to {due_last}, and {} writes were under way",
-                    doubtful.len()
+                    unacknowledged.len()
                 ),
             ));
         };

@@ -1,31 +1,31 @@
-//! Leases end when their time is over: not before, and not never.
+//! Invariants of leases: a lease expires neither before its TTL nor long after it.
 
 use std::collections::BTreeMap;
 
 use super::{Invariant, Verdict, ensure};
 use crate::clock::{MILLISECOND, VirtualClock};
 
-/// The fastest clock that a member may have, in microseconds per true second.
+/// The highest speed of a member's clock, in microseconds per simulated second.
 pub const FASTEST_CLOCK: u64 = 1_050_000;
-/// The slowest.
+/// The lowest speed of a member's clock, in the same unit.
 pub const SLOWEST_CLOCK: u64 = 950_000;
-/// How much of a jump of the monotonic clock a member takes for time that passed, in nanoseconds.
+/// The most of a jump of the monotonic clock that a member counts as elapsed time, in nanoseconds.
 const COUNTED_OF_A_JUMP: u64 = 250 * MILLISECOND;
 
-/// What is known of one lease.
+/// The record of one lease. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
-struct Life {
+struct LeaseRecord {
     ttl: u64,
-    /// When its owner last asked for something that was then confirmed: at that moment it was surely not heard yet.
-    heard: u64,
-    /// When the entry that ended it by expiry was proposed.
-    ran_out: Option<u64>,
-    /// Whether an entry that ends it is committed.
+    /// The time at which the client sent the last confirmed grant or renewal. The TTL cannot begin earlier.
+    renewed_at: u64,
+    /// The time at which the lease's expiry was proposed.
+    expired_at: Option<u64>,
+    /// Whether the lease's expiry or revocation is committed.
     ended: bool,
 }
 
-impl Life {
-    /// The shortest time, in nanoseconds, for which the fastest clock lets it live.
+impl LeaseRecord {
+    /// The time in which the TTL elapses on the fastest clock, in nanoseconds.
     fn shortest(&self) -> u64 {
         self.ttl / FASTEST_CLOCK * VirtualClock::TRUE_SPEED
     }
@@ -34,81 +34,83 @@ impl Life {
 /// All leases that were ever granted.
 #[derive(Clone, Debug, Default)]
 pub struct LeaseHistory {
-    lives: BTreeMap<i64, Life>,
+    records: BTreeMap<i64, LeaseRecord>,
     jumps: Vec<u64>,
 }
 
 impl LeaseHistory {
-    /// A clock jumped.
+    /// Records the jump of a member's clock.
     pub fn jumped(&mut self, now: u64) {
         self.jumps.push(now);
     }
 
-    /// A lease began; it was asked for at `asked`.
-    pub fn granted(&mut self, lease: i64, ttl_milliseconds: u64, asked: u64) {
+    /// Records a committed grant that the client sent at time `sent_at`.
+    pub fn granted(&mut self, lease: i64, ttl_milliseconds: u64, sent_at: u64) {
         let ttl = ttl_milliseconds * MILLISECOND;
-        self.lives.insert(lease, Life { ttl, heard: asked, ran_out: None, ended: false });
+        self.records.insert(lease, LeaseRecord { ttl, renewed_at: sent_at, expired_at: None, ended: false });
     }
 
-    /// An entry that ends it is committed.
+    /// Records the committed expiry or revocation of a lease.
     pub fn ended(&mut self, lease: i64) {
-        if let Some(life) = self.lives.get_mut(&lease) {
-            life.ended = true;
+        if let Some(record) = self.records.get_mut(&lease) {
+            record.ended = true;
         }
     }
 
-    /// Its owner asked at `asked` to keep it, and was told that it is kept.
+    /// Records a confirmed renewal that the client sent at time `sent_at`.
     ///
     /// # Errors
-    /// It had run out before that, or ran out too soon after.
-    pub fn kept(&mut self, lease: i64, asked: u64) -> Verdict {
-        let Some(life) = self.lives.get_mut(&lease) else { return Ok(()) };
-        life.heard = life.heard.max(asked);
-        life.ran_out.map_or(Ok(()), |proposed| self.expired(lease, proposed))
+    /// The lease expired before the renewal, or less than its TTL after it.
+    pub fn kept(&mut self, lease: i64, sent_at: u64) -> Verdict {
+        let Some(record) = self.records.get_mut(&lease) else { return Ok(()) };
+        record.renewed_at = record.renewed_at.max(sent_at);
+        record.expired_at.map_or(Ok(()), |proposed| self.expired(lease, proposed))
     }
 
-    /// Its owner was told that it does not exist.
+    /// Checks a reply that says that the lease does not exist.
     ///
     /// # Errors
-    /// Nothing that is committed ended it.
+    /// No committed entry has ended the lease.
     pub fn missed(&self, lease: i64) -> Verdict {
-        let lives = self.lives.get(&lease).is_some_and(|life| !life.ended);
-        ensure(!lives, Invariant::LeasesAreMissedOnlyWhenEnded, || {
+        let is_live = self.records.get(&lease).is_some_and(|record| !record.ended);
+        ensure(!is_live, Invariant::LiveLeasesAreAlwaysFound, || {
             format!("the owner of lease {lease} was told that there is none, and nothing committed has ended it")
         })
     }
 
-    /// Leases never expire early: its owner was heard no later than its span before the entry that ends it.
+    /// Records an expiry that the leader proposed at time `proposed`.
     ///
     /// # Errors
-    /// It was heard later.
+    /// Less than the TTL had passed since the last confirmed renewal.
     pub fn expired(&mut self, lease: i64, proposed: u64) -> Verdict {
-        let Some(life) = self.lives.get_mut(&lease) else { return Ok(()) };
-        life.ran_out = Some(proposed);
-        let Life { ttl, heard, .. } = *life;
-        let jumps = self.jumps.iter().filter(|&&at| at >= heard && at <= proposed).count() as u64;
-        let due = (heard + life.shortest()).saturating_sub(jumps * COUNTED_OF_A_JUMP);
+        let Some(record) = self.records.get_mut(&lease) else { return Ok(()) };
+        record.expired_at = Some(proposed);
+        let LeaseRecord { ttl, renewed_at, .. } = *record;
+        let jumps = self.jumps.iter().filter(|&&at| at >= renewed_at && at <= proposed).count() as u64;
+        let due = (renewed_at + record.shortest()).saturating_sub(jumps * COUNTED_OF_A_JUMP);
         ensure(proposed >= due, Invariant::LeasesNeverExpireEarly, || {
             let ttl = ttl / MILLISECOND;
-            let heard = heard / MILLISECOND;
+            let renewed_at = renewed_at / MILLISECOND;
             let proposed = proposed / MILLISECOND;
-            format!("lease {lease} of {ttl} ms, heard at {heard} ms, ended at {proposed} ms, after {jumps} clock jumps")
+            format!(
+                "lease {lease} of {ttl} ms, heard at {renewed_at} ms, ended at {proposed} ms, after {jumps} clock jumps"
+            )
         })
     }
 
-    /// The longest span that was ever granted, in nanoseconds.
+    /// The longest TTL that was ever granted, in nanoseconds.
     #[must_use]
     pub fn longest(&self) -> u64 {
-        self.lives.values().map(|life| life.ttl).max().unwrap_or(0)
+        self.records.values().map(|record| record.ttl).max().unwrap_or(0)
     }
 }
 
-/// Leases that nobody keeps are gone when their time is over.
+/// After the faults, a lease without keepalives expires within its TTL and a margin, even if leaders change.
 ///
 /// # Errors
-/// Some are left.
-pub fn leases_end_within_their_bound(left: usize, waited_milliseconds: u64) -> Verdict {
-    ensure(left == 0, Invariant::LeasesEnd, || {
+/// The invariant is violated.
+pub fn abandoned_leases_expire_in_time(left: usize, waited_milliseconds: u64) -> Verdict {
+    ensure(left == 0, Invariant::AbandonedLeasesExpireInTime, || {
         format!("{left} leases are left {waited_milliseconds} ms after anybody kept any")
     })
 }

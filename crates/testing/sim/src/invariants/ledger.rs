@@ -1,4 +1,5 @@
-//! Ledger of committed entries: every entry that any member knew to be committed, applied once to a state of its own.
+//! The ledger: the simulator's own copy of the committed log. Each entry is applied to a reference state as soon as any
+//! member reports its commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,45 +13,45 @@ use super::{Invariant, Verdict, Violation, ensure, must, violation};
 use crate::check::Step;
 use crate::registers::{EXPIRIES, RECEIPTS, Register, Registers, RequestId};
 
-/// One entry that was decided.
+/// The record of a committed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decided {
-    /// Its identity.
+    /// The entry's term and index.
     pub id: LogId,
-    /// Tells its content from others.
+    /// A hash of the entry's content.
     pub digest: u64,
-    /// The term of the member that was the first to know. The entry was decided in this term or before it.
+    /// The term of the first member that reported the commit. The entry was committed in this term or earlier.
     pub known_in: Term,
-    /// The state's hash after it.
+    /// The state's hash after the entry.
     pub hash: u128,
-    /// The state's revision after it.
+    /// The state's revision after the entry.
     pub revision: u64,
 }
 
-/// Something that an entry did.
+/// An effect of a committed entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryEffect {
-    /// It did what this request asks for.
+    /// This request was applied.
     Request(RequestId),
-    /// This lease ran out.
+    /// This lease expired.
     Expired(i64),
-    /// It began this lease.
+    /// A lease was granted.
     Granted {
-        /// Which.
+        /// The lease's ID.
         lease: i64,
-        /// For how long, in milliseconds.
+        /// The granted TTL.
         ttl_milliseconds: u64,
     },
-    /// It ended this lease, for whatever reason.
+    /// This lease expired or was revoked.
     Ended(i64),
 }
 
-/// All that was decided, in order.
+/// All committed entries in order, and their effects.
 pub struct Ledger {
     decided: Vec<Decided>,
     reference: State,
     membership: Membership,
-    /// Everybody who ever belonged.
+    /// All past and present members.
     belonged: BTreeSet<NodeId>,
     receipts: BTreeMap<RequestId, (Index, u64)>,
     steps: BTreeMap<u64, Step>,
@@ -59,7 +60,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Nothing was decided yet.
+    /// Creates an empty ledger.
     #[must_use]
     pub fn new(specs: &[TableSpec], membership: Membership) -> Ledger {
         Ledger {
@@ -73,72 +74,72 @@ impl Ledger {
         }
     }
 
-    /// The last place that was decided.
+    /// The highest committed index.
     #[must_use]
     pub fn last(&self) -> Index {
         Index(self.decided.len() as u64)
     }
 
-    /// What was decided at a place.
+    /// The committed entry at `index`.
     #[must_use]
     pub fn at(&self, index: Index) -> Option<&Decided> {
         let position = usize::try_from(index.0.checked_sub(1)?).ok()?;
         self.decided.get(position)
     }
 
-    /// Everything, in order.
+    /// All committed entries, in order.
     #[must_use]
     pub fn decided(&self) -> &[Decided] {
         &self.decided
     }
 
-    /// The state after all of it.
+    /// The state after all committed entries.
     #[must_use]
     pub fn reference(&self) -> &State {
         &self.reference
     }
 
-    /// Who belongs to the ensemble.
+    /// The last committed membership.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
 
-    /// Whether a member ever belonged to it.
+    /// Whether `id` was in any committed membership.
     #[must_use]
     pub fn ever_belonged(&self, id: NodeId) -> bool {
         self.belonged.contains(&id)
     }
 
-    /// Where a request was done, and which revision it made.
+    /// The index and the revision at which a request was applied.
     #[must_use]
     pub fn receipt(&self, request: RequestId) -> Option<(Index, u64)> {
         self.receipts.get(&request).copied()
     }
 
-    /// What was done at each revision.
+    /// The cause of each revision.
     #[must_use]
     pub fn steps(&self) -> &BTreeMap<u64, Step> {
         &self.steps
     }
 
-    /// What happened to these registers (the first included, the second excluded), from one revision through another.
+    /// The changes of a half-open range of registers, in the revisions `from..=through`.
     #[must_use]
     pub fn changes(&self, from: u64, through: u64, registers: (Register, Register)) -> Vec<RegisterChange> {
         if from > through {
             return Vec::new();
         }
-        let all = self.changes.range(from..=through).flat_map(|(_, told)| told).copied();
+        let all = self.changes.range(from..=through).flat_map(|(_, changes)| changes).copied();
         all.filter(|&(_, register, _)| register >= registers.0 && register < registers.1).collect()
     }
 
-    /// The entry behind the last one was decided. Gives what it did.
+    /// Appends the next committed entry, and returns its effects.
     ///
     /// # Errors
-    /// It cannot be put, or does something a second time.
+    /// The entry violates an invariant: for example, it cannot be applied, or repeats a request.
     pub fn decide(&mut self, entry: &Entry<Batch>, known_in: Term) -> Result<Vec<EntryEffect>, Violation> {
         let index = self.last().next();
-        let mut deeds = Vec::new();
+        let mut entry_effects = Vec::new();
         if let Body::Membership(membership) = &entry.body {
             let before = std::mem::replace(&mut self.membership, Membership::clone(membership));
             let back = membership.members().into_iter().find(|id| !before.contains(*id) && self.belonged.contains(id));
@@ -149,10 +150,10 @@ impl Ledger {
         }
         if let Body::Command(batch) = &entry.body {
             for delta in batch.deltas() {
-                self.put(index, &delta, &mut deeds)?;
+                self.put(index, &delta, &mut entry_effects)?;
             }
         }
-        // What compaction leaves behind is freed as members do it, in bounded steps.
+        // Free compacted history in bounded steps, as members do.
         self.reference.reclaim(64);
         self.decided.push(Decided {
             id: LogId::new(entry.term, index),
@@ -161,16 +162,16 @@ impl Ledger {
             hash: self.reference.hash(),
             revision: self.reference.revision(),
         });
-        Ok(deeds)
+        Ok(entry_effects)
     }
 
-    fn put(&mut self, index: Index, delta: &[u8], deeds: &mut Vec<EntryEffect>) -> Verdict {
+    fn put(&mut self, index: Index, delta: &[u8], entry_effects: &mut Vec<EntryEffect>) -> Verdict {
         const NAME: Invariant = Invariant::CommittedEntriesApply;
         let before = self.reference.revision();
         let has_separate_histories = self.reference.has_separate_histories();
         must(self.reference.apply(delta), NAME, || format!("entry {index}"))?;
         let revision = self.reference.revision();
-        ensure(revision <= before + 1, Invariant::RevisionsAreDense, || {
+        ensure(revision <= before + 1, Invariant::RevisionsHaveNoGap, || {
             format!("a delta leads from {before} to {revision}")
         })?;
         let decoded = Delta::decode(delta).map_err(|why| violation(NAME, format!("entry {index}: {why}")))?;
@@ -180,43 +181,46 @@ impl Ledger {
                 Edit::Put { table: RECEIPTS, value, .. } => {
                     let request = u64::from_le_bytes(eight(value)?);
                     self.receive(request, index, revision)?;
-                    deeds.push(EntryEffect::Request(request));
+                    entry_effects.push(EntryEffect::Request(request));
                     step = Some(Step::Request(request));
                 }
                 Edit::Put { table: EXPIRIES, value, .. } => {
                     let lease = i64::from_le_bytes(eight(value)?);
-                    deeds.push(EntryEffect::Expired(lease));
+                    entry_effects.push(EntryEffect::Expired(lease));
                     step = Some(Step::Expired(lease));
                 }
                 Edit::Grant { lease, ttl_milliseconds, .. } => {
-                    deeds.push(EntryEffect::Granted { lease: lease.0, ttl_milliseconds });
+                    entry_effects.push(EntryEffect::Granted { lease: lease.0, ttl_milliseconds });
                 }
-                Edit::Revoke { lease } => deeds.push(EntryEffect::Ended(lease.0)),
-                Edit::Compact { .. } => ensure(!has_separate_histories, Invariant::OnlyWhatWasAskedFor, || {
-                    format!("entry {index} compacts all protocols, although each has its own compaction point")
-                })?,
+                Edit::Revoke { lease } => entry_effects.push(EntryEffect::Ended(lease.0)),
+                Edit::Compact { .. } => {
+                    ensure(!has_separate_histories, Invariant::OnlyRequestedChangesAreApplied, || {
+                        format!("entry {index} compacts all protocols, although each has its own compaction point")
+                    })?
+                }
                 _ => {}
             }
         }
         if revision > before {
-            let step = must(step.ok_or("nobody"), Invariant::OnlyWhatWasAskedFor, || format!("entry {index}"))?;
+            let step =
+                must(step.ok_or("nobody"), Invariant::OnlyRequestedChangesAreApplied, || format!("entry {index}"))?;
             self.steps.insert(revision, step);
             let changes = self.reference.changes(revision).into_iter().flatten();
-            let told = changes.filter_map(|change| Registers::told(&change));
-            self.changes.insert(revision, told.collect());
+            let changes = changes.filter_map(|change| Registers::decode_change(&change));
+            self.changes.insert(revision, changes.collect());
         }
         Ok(())
     }
 
     fn receive(&mut self, request: RequestId, index: Index, revision: u64) -> Verdict {
         let earlier = self.receipts.insert(request, (index, revision));
-        ensure(earlier.is_none(), Invariant::NoRequestTwice, || {
+        ensure(earlier.is_none(), Invariant::RequestsAreAppliedAtMostOnce, || {
             format!("request {request} was done at {earlier:?} and again at entry {index}, revision {revision}")
         })
     }
 }
 
-/// Tells one content of an entry from others.
+/// Hashes the content of an entry.
 pub(super) fn digest(body: &Body<Batch>) -> u64 {
     let mut hasher = DefaultHasher::new();
     body.hash(&mut hasher);

@@ -1,14 +1,15 @@
-//! Invariants that hold after every step, each a named function outside the code under test. They look at what members write, say
-//! and publish, and at what clients are told, never at what a member believes of itself alone.
+//! Invariants that are checked after every step, outside the code under test. The checks use the members' writes,
+//! messages, published states and replies. They never rely on a member's own status alone.
 //!
-//! - [`consensus`]: one leader a term, logs that match, entries that stay.
-//! - [`durability`]: nothing is promised that a crash can take back.
-//! - [`published`]: equal states, dense revisions, a feed without gaps.
-//! - [`clients`]: what clients were told, and when.
-//! - [`leases`]: not early, not never.
-//! - [`corruption`]: damage on disks is found, told apart, never spoken over, and healed.
+//! - [`consensus`]: the safety properties of Raft.
+//! - [`durability`]: votes and acknowledged entries survive a crash.
+//! - [`published`]: states are equal, and change feeds have no gap.
+//! - [`clients`]: the content and the timing of replies.
+//! - [`leases`]: leases expire on time.
+//! - [`watches`]: watchers receive each change once.
+//! - [`corruption`]: disk damage is detected and repaired.
 //!
-//! [`Ledger`] holds what was decided for ever; [`Observer`] sees everything and calls the functions.
+//! The [`Ledger`] holds all committed entries. The [`Observer`] follows the members and calls the checks.
 
 pub mod clients;
 pub mod consensus;
@@ -30,9 +31,9 @@ pub use observer::{Observer, View};
 /// An invariant that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The violated invariant.
     pub invariant: Invariant,
-    /// What was found instead.
+    /// The observed values, as text.
     pub detail: String,
 }
 
@@ -51,24 +52,24 @@ pub fn violation(invariant: Invariant, detail: impl Into<String>) -> Violation {
     Violation { invariant, detail: detail.into() }
 }
 
-/// An invariant that holds if `holds` does.
+/// Counts a check of `invariant`.
 ///
 /// # Errors
-/// It does not.
+/// `holds` is false.
 pub fn ensure(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -> Verdict {
-    list::looked_at(invariant);
+    list::count_check(invariant);
     if holds { Ok(()) } else { Err(violation(invariant, detail())) }
 }
 
-/// An invariant that holds unless something came back as an error.
+/// Counts a check of `invariant`, and returns the value of `result`.
 ///
 /// # Errors
-/// It did.
+/// `result` is an error.
 pub fn must<T, E: fmt::Display>(
     result: Result<T, E>,
     invariant: Invariant,
-    who: impl FnOnce() -> String,
+    subject: impl FnOnce() -> String,
 ) -> Result<T, Violation> {
-    list::looked_at(invariant);
-    result.map_err(|why| violation(invariant, format!("{}: {why}", who())))
+    list::count_check(invariant);
+    result.map_err(|why| violation(invariant, format!("{}: {why}", subject())))
 }

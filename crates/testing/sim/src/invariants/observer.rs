@@ -1,4 +1,4 @@
-//! Sees everything that members do, and holds it against the invariants.
+//! The observer: rebuilds each member's log from its effects, and checks the invariants after each turn.
 
 use std::collections::BTreeMap;
 
@@ -10,30 +10,31 @@ use super::consensus::{self, Entries};
 use super::{EntryEffect, Invariant, Ledger, Verdict, Violation, corruption, durability, must, published};
 use crate::disk::Found;
 
-/// What is known of one member from what it does.
+/// The observer's record of one member.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// Its log with everything that it handed to its disk.
+    /// The log with all submitted writes.
     pub log: Recovered<Batch>,
-    /// Its log as its disk has acknowledged it.
+    /// The log with only the writes that the disk has acknowledged.
     pub durable: Recovered<Batch>,
-    /// The newest entry that a durable snapshot of its covers.
+    /// The last entry that a durable snapshot covers.
     pub kept: LogId,
-    /// What its disk held when it was lost. Whatever it acknowledged by then counts, for nobody can know.
+    /// The durable log before the disk lost data. It still counts for a quorum, because the leader cannot know of the
+    /// loss.
     pub lost: Option<Recovered<Batch>>,
-    /// Up to here it had acknowledged entries, some of which its disk has forgotten, until that reaches as far again.
-    pub owed: Option<LogId>,
-    /// The votes that it gave or that its disk held, through all its lives.
+    /// The last acknowledged entry before corruption shortened the log. Cleared when the durable log reaches it again.
+    pub must_recover_to: Option<LogId>,
+    /// All votes that the member sent or stored, across restarts.
     pub votes: BTreeMap<Term, NodeId>,
-    /// Its term.
+    /// The current term.
     pub term: Term,
-    /// The term it leads, if it does.
+    /// The term in which the member currently leads.
     pub leads: Option<Term>,
-    /// What it takes for committed.
+    /// The commit index.
     pub commit: Index,
-    /// What it applied.
+    /// The applied index.
     pub applied: Index,
-    /// Index and revision that it published last.
+    /// The last published index and revision.
     pub published: (u64, u64),
 }
 
@@ -45,7 +46,7 @@ impl View {
             log: recovered.clone(),
             durable: recovered,
             lost: None,
-            owed: None,
+            must_recover_to: None,
             votes: BTreeMap::new(),
             leads: None,
             commit: Index::ZERO,
@@ -54,26 +55,26 @@ impl View {
         }
     }
 
-    /// The term of the entry that its log holds at a place.
+    /// The term of the entry at `index` in the log.
     #[must_use]
     pub fn held_at(&self, index: Index) -> Option<Term> {
         term_at(&self.log, index)
     }
 
-    /// The term of the entry that its disk holds at a place.
+    /// The term of the entry at `index` on the disk.
     #[must_use]
     pub fn durable_at(&self, index: Index) -> Option<Term> {
         term_at(&self.durable, index)
     }
 
-    /// Whether its disk holds this entry, or did when it was lost.
+    /// Whether the disk holds this entry, or held it before a loss.
     #[must_use]
     pub fn acknowledged(&self, entry: LogId) -> bool {
         let lost = self.lost.as_ref().and_then(|lost| term_at(lost, entry.index));
         self.durable_at(entry.index) == Some(entry.term) || lost == Some(entry.term) || self.kept.index >= entry.index
     }
 
-    /// Whether a place lies below the start of its log, where everything is committed.
+    /// Whether `index` is before the start of the log. All such entries are committed.
     #[must_use]
     pub fn covers(&self, index: Index) -> bool {
         index < self.log.base.last.index
@@ -95,7 +96,7 @@ fn term_at(log: &Recovered<Batch>, index: Index) -> Option<Term> {
     }
 }
 
-/// What was seen of all members.
+/// The views of all members, and the ledger of committed entries.
 pub struct Observer {
     views: BTreeMap<NodeId, View>,
     leaders: BTreeMap<Term, NodeId>,
@@ -106,7 +107,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Nothing was seen yet of these members, each of which begins with a membership.
+    /// Creates an observer for these members, each with its initial membership.
     #[must_use]
     pub fn new(members: impl IntoIterator<Item = (NodeId, Membership)>, specs: &[TableSpec]) -> Observer {
         let view = |initial| View::new(Recovered::empty(initial), (0, 0));
@@ -122,12 +123,12 @@ impl Observer {
         }
     }
 
-    /// There is another machine, with an empty disk.
+    /// Adds a member with an empty disk.
     pub fn add(&mut self, id: NodeId) {
         self.views.insert(id, View::new(Recovered::empty(Membership::default()), (0, 0)));
     }
 
-    /// What was decided.
+    /// The committed entries.
     #[must_use]
     pub fn ledger(&self) -> &Ledger {
         &self.ledger
@@ -143,13 +144,13 @@ impl Observer {
         self.ledger.membership().all_voters().len()
     }
 
-    /// What is known of a member.
+    /// The record of a member.
     #[must_use]
     pub fn view(&self, id: NodeId) -> &View {
         &self.views[&id]
     }
 
-    /// Whether a log holds a membership that is not decided: it is in force for whoever has it.
+    /// Whether any log holds an uncommitted membership, which is already in effect on that member.
     #[must_use]
     pub fn is_membership_changing(&self) -> bool {
         self.views.values().any(|view| {
@@ -165,59 +166,59 @@ impl Observer {
         self.leaders.len() as u64
     }
 
-    /// How many entries were written and cut off again.
+    /// The number of entries that were written and later truncated.
     #[must_use]
     pub fn overwritten(&self) -> u64 {
         self.overwritten
     }
 
-    /// A process starts with what it found, and publishes this first. `doubtful` is what was under way when the one
-    /// before it ended; `harmed` says that something was done to its disk.
+    /// Checks the recovered log and the first published state of a new process. `unacknowledged` are the writes that
+    /// were in progress when the previous process ended. `corrupted` is true if the simulator has corrupted the disk.
     ///
     /// # Errors
-    /// Something that was promised is not there.
+    /// The first violated invariant.
     pub fn started(
         &mut self,
         id: NodeId,
         found: Recovered<Batch>,
-        doubtful: &[Write<Batch>],
+        unacknowledged: &[Write<Batch>],
         state: &Published,
-        harmed: bool,
+        corrupted: bool,
     ) -> Verdict {
         let before = &self.views[&id];
-        let recovered = durability::acknowledged_writes_are_recovered(id, &found, &before.durable, doubtful);
+        let recovered = durability::acknowledged_writes_are_recovered(id, &found, &before.durable, unacknowledged);
         let all = recovered.is_ok();
-        if !harmed {
+        if !corrupted {
             recovered?;
         }
-        let mut owed = before.owed;
+        let mut must_recover_to = before.must_recover_to;
         let mut lost = before.lost.clone();
-        if harmed && (!all || owed.is_some()) {
-            owed = corruption::lost_writes_are_owed(id, &found, before, doubtful, &self.entries)?;
+        if corrupted && (!all || must_recover_to.is_some()) {
+            must_recover_to = corruption::lost_writes_are_detected(id, &found, before, unacknowledged, &self.entries)?;
         }
         if !all {
             lost = Some(before.durable.clone());
         }
         if state.index > 0 {
-            published::states_are_equal(id, state, &self.ledger)?;
+            published::states_are_equal_at_equal_indexes(id, state, &self.ledger)?;
         }
         let votes = before.votes.clone();
         let mut view = View::new(found, (state.index, state.state.revision()));
         view.votes = votes;
-        view.owed = owed;
+        view.must_recover_to = must_recover_to;
         view.lost = lost;
         durability::one_vote_per_term(id, &mut view.votes, view.durable.ballot)?;
         self.views.insert(id, view);
         Ok(())
     }
 
-    /// A snapshot is on a member's disk.
+    /// Records a durable snapshot that ends at `last`.
     pub fn kept(&mut self, id: NodeId, last: LogId) {
         let view = self.view_mut(id);
         view.kept = view.kept.max(last);
     }
 
-    /// A member's disk is gone, and it will never be back.
+    /// Records the permanent loss of a member's disk.
     pub fn lost(&mut self, id: NodeId) {
         let view = self.view_mut(id);
         let empty = View::new(Recovered::empty(Membership::default()), (0, 0));
@@ -226,15 +227,15 @@ impl Observer {
         view.kept = kept;
     }
 
-    /// A process ended: it leads nothing any more.
+    /// Records the end of a process, and so of its leadership.
     pub fn ended(&mut self, id: NodeId) {
         self.view_mut(id).leads = None;
     }
 
-    /// A member's disk acknowledged these writes.
+    /// Records writes that a member's disk has acknowledged.
     ///
     /// # Errors
-    /// They take a vote back.
+    /// A write changes a vote or leaves a gap.
     pub fn durable(&mut self, id: NodeId, writes: Vec<Write<Batch>>) -> Verdict {
         let view = self.view_mut(id);
         for write in writes {
@@ -243,19 +244,20 @@ impl Observer {
             }
             must(view.durable.absorb(write), Invariant::LogsHaveNoGap, || format!("{id}, on disk"))?;
         }
-        // Not before: what the log has in memory alone the next start owes again.
-        if view.owed.is_some_and(|owed| view.durable.last() >= owed) {
-            view.owed = None;
+        // Only durable entries count. Entries in memory would be missing again after a restart.
+        if view.must_recover_to.is_some_and(|must_recover_to| view.durable.last() >= must_recover_to) {
+            view.must_recover_to = None;
             view.lost = None;
         }
         Ok(())
     }
 
-    /// A member had a turn. Gives what was decided by it, with the time at which each deed was first proposed.
+    /// Checks the effects of a member's turn. Returns the effects of newly committed entries, each with its proposal
+    /// time.
     ///
     /// # Errors
-    /// An invariant does not hold.
-    pub fn turned(
+    /// The first violated invariant.
+    pub fn check_turn(
         &mut self,
         now: u64,
         id: NodeId,
@@ -267,26 +269,26 @@ impl Observer {
         for write in &effects.write {
             self.wrote(now, id, write)?;
         }
-        consensus::progress_is_ordered(id, &self.views[&id], &marks)?;
+        consensus::log_indexes_are_ordered(id, &self.views[&id], &marks)?;
         let leads = marks.leads.then_some(marks.ballot.term);
         let view = self.view_mut(id);
         view.term = marks.ballot.term;
         let newly = leads.filter(|_| leads != view.leads);
         view.leads = leads;
-        let owed = view.owed;
+        let must_recover_to = view.must_recover_to;
         if let Some(term) = newly {
-            corruption::lost_entries_restrict_votes(id, owed, true, None, &self.candidates)?;
+            corruption::lost_entries_restrict_votes(id, must_recover_to, true, None, &self.candidates)?;
             self.elected(id, term)?;
         }
-        let deeds = self.committed(id, raft, marks.commit)?;
+        let entry_effects = self.committed(id, raft, marks.commit)?;
         let view = self.view_mut(id);
         view.commit = marks.commit;
         view.applied = marks.applied;
         for (_, message) in &effects.send {
-            corruption::lost_entries_restrict_votes(id, owed, false, Some(message), &self.candidates)?;
+            corruption::lost_entries_restrict_votes(id, must_recover_to, false, Some(message), &self.candidates)?;
             if let PeerMessage::Raft(envelope) = message {
                 if let Message::RequestVote { last, .. } = envelope.message {
-                    // Who died before its ballot was written may ask again in the same term.
+                    // A candidate that crashed before it stored its term may campaign again in the same term.
                     let longest = self.candidates.entry((id, envelope.term)).or_default();
                     *longest = last.max(*longest);
                 }
@@ -299,7 +301,7 @@ impl Observer {
         if let Some(state) = &effects.publish {
             self.published(id, state, damaged)?;
         }
-        Ok(deeds)
+        Ok(entry_effects)
     }
 
     fn view_mut(&mut self, id: NodeId) -> &mut View {
@@ -309,12 +311,12 @@ impl Observer {
     fn wrote(&mut self, now: u64, id: NodeId, write: &Write<Batch>) -> Verdict {
         let view = self.views.get_mut(&id).expect("every member has a view");
         if let Some(ballot) = write.ballot {
-            consensus::ballots_move_forward(id, view.log.ballot, ballot)?;
+            consensus::terms_and_votes_never_regress(id, view.log.ballot, ballot)?;
         }
-        // Who writes down a later term has stopped to lead the earlier one.
+        // A member that writes a later term no longer leads the earlier term.
         let term = write.ballot.unwrap_or(view.log.ballot).term;
         consensus::leaders_only_append(id, view.leads.filter(|&led| led == term), write)?;
-        consensus::committed_entries_are_not_cut(id, view.commit, write)?;
+        consensus::committed_entries_are_never_truncated(id, view.commit, write)?;
         if let Some(cut) = write.cut {
             self.overwritten += view.log.last().index.ahead_of(cut.previous());
         }
@@ -326,20 +328,20 @@ impl Observer {
         consensus::logs_have_no_gap(id, view, write.clone())
     }
 
-    /// What a start would find on a member's disk now.
+    /// Checks the result of a trial recovery of a member's disk.
     ///
     /// # Errors
-    /// It is not what everybody's disk holds.
-    pub fn holds_everything(&self, id: NodeId, found: &Found) -> Verdict {
-        corruption::disks_end_whole(id, found, &self.views[&id].durable, &self.ledger)
+    /// The disk is damaged, or differs from the acknowledged data.
+    pub fn check_final_disk(&self, id: NodeId, found: &Found) -> Verdict {
+        corruption::disks_are_intact_at_the_end(id, found, &self.views[&id].durable, &self.ledger)
     }
 
-    /// A member keeps a snapshot that a peer sent.
+    /// Records a snapshot that a member accepted from a peer.
     ///
     /// # Errors
-    /// It holds something else than was decided.
+    /// The snapshot differs from the committed state.
     pub fn received(&mut self, id: NodeId, last: LogId, hash: u128) -> Verdict {
-        corruption::snapshots_arrive_whole(id, last, hash, &self.ledger)?;
+        corruption::received_snapshots_match_committed_state(id, last, hash, &self.ledger)?;
         self.kept(id, last);
         Ok(())
     }
@@ -348,7 +350,7 @@ impl Observer {
         consensus::one_leader_per_term(&mut self.leaders, term, id)?;
         let view = &self.views[&id];
         durability::leaders_have_voted_durably(id, term, view)?;
-        consensus::leaders_hold_what_is_committed(id, term, view, &self.ledger)
+        consensus::leaders_hold_all_committed_entries(id, term, view, &self.ledger)
     }
 
     fn committed(
@@ -357,7 +359,7 @@ impl Observer {
         raft: &Raft<Batch>,
         commit: Index,
     ) -> Result<Vec<(u64, EntryEffect)>, Violation> {
-        let mut deeds = Vec::new();
+        let mut entry_effects = Vec::new();
         let before = self.views[&id].commit;
         let term = self.views[&id].term;
         // A leader can drop an entry from memory in the turn that commits it. Its log on disk still has the entry.
@@ -368,32 +370,32 @@ impl Observer {
                 consensus::committed_entries_never_change(id, entry, index, &self.ledger)?;
                 continue;
             }
-            assert!(index == self.ledger.last().next(), "the witness sees every committed entry, in order");
+            assert!(index == self.ledger.last().next(), "the observer sees every committed entry, in order");
             let entry_id = LogId::new(entry.term, index);
             let memberships = [self.ledger.membership(), raft.membership()];
             durability::committed_means_durable_on_a_majority(entry_id, &self.views, memberships)?;
             let proposed = self.entries.get(&entry_id).map_or(0, |seen| seen.at);
-            deeds.extend(self.ledger.decide(entry, term)?.into_iter().map(|deed| (proposed, deed)));
+            entry_effects.extend(self.ledger.decide(entry, term)?.into_iter().map(|effect| (proposed, effect)));
             for (&leader, view) in &self.views {
                 if let Some(led) = view.leads.filter(|&led| led > term) {
-                    consensus::leaders_hold_what_is_committed(leader, led, view, &self.ledger)?;
+                    consensus::leaders_hold_all_committed_entries(leader, led, view, &self.ledger)?;
                 }
             }
         }
-        for (_, deed) in &deeds {
-            if let EntryEffect::Ended(lease) = deed {
-                published::ended_leases_hold_nothing(*lease, self.ledger.reference())?;
+        for (_, effect) in &entry_effects {
+            if let EntryEffect::Ended(lease) = effect {
+                published::ended_leases_have_no_rows(*lease, self.ledger.reference())?;
             }
         }
-        Ok(deeds)
+        Ok(entry_effects)
     }
 
     fn published(&mut self, id: NodeId, state: &Published, damaged: bool) -> Verdict {
         let view = &self.views[&id];
-        published::published_states_move_forward(id, view, state)?;
-        // That is for the members to notice, if the difference was put there on purpose.
+        published::published_states_never_regress(id, view, state)?;
+        // If the simulator flipped a bit, the members must detect the difference themselves.
         if !damaged {
-            published::states_are_equal(id, state, &self.ledger)?;
+            published::states_are_equal_at_equal_indexes(id, state, &self.ledger)?;
         }
         published::the_feed_has_no_gap(id, view, state, &self.ledger)?;
         self.view_mut(id).published = (state.index, state.state.revision());

@@ -9,11 +9,11 @@ use super::World;
 use super::pods::{Pod, Process, protocols};
 use crate::handshake::{Greeting, Receiver, Refusal};
 
-/// One direction. Two pods are connected while both directions stand.
+/// One direction. Two pods are connected while both directions exist.
 #[derive(Default)]
 pub(super) struct Link {
     messages: VecDeque<(u64, PeerMessage)>,
-    /// It is cut, and both ends notice at this time.
+    /// If the link is cut: the time at which both ends notice.
     ends_at: Option<u64>,
 }
 
@@ -33,8 +33,8 @@ impl World {
     pub(super) fn cut(&mut self, one: usize, other: usize, until: u64) {
         self.cuts.insert((one.min(other), one.max(other)), until);
         let noticed = until.min(self.now + 4000);
-        for way in [(one, other), (other, one)] {
-            if let Some(link) = self.links.get_mut(&way) {
+        for direction in [(one, other), (other, one)] {
+            if let Some(link) = self.links.get_mut(&direction) {
                 link.messages.clear();
                 link.ends_at.get_or_insert(noticed);
             }
@@ -103,13 +103,15 @@ impl World {
                 let has_data =
                     self.pods[pod].process.as_ref().is_some_and(|process| process.member.join_request().is_none());
                 if has_data && self.pods[pod].is_wanted {
-                    // Only a leader that never met the lost folder was in reach. The manual leaves this case to a person.
+                    // The pod could reach only a leader that never saw the lost folder. The manual leaves this case to
+                    // an operator.
                     self.count("folders emptied by a person");
                     self.lose_volume(self.pods[pod].id);
                 }
             }
             Refusal::OtherEnsemble => {
-                // A first leader crashed before its founding entry left. It has applied no founding, and needs a person too.
+                // A first leader crashed before it replicated its founding entry. An operator must empty this folder
+                // too.
                 let is_lost = |process: &Process| ![0, process.peers.ensemble_id].contains(&self.members.ensemble_id);
                 if self.pods[pod].process.as_ref().is_some_and(is_lost) {
                     self.count("lost foundings emptied by a person");
@@ -120,7 +122,7 @@ impl World {
         }
     }
 
-    /// The answer of `other` to a greeting of `pod`, which looks for the number `to`.
+    /// Runs the handshake of `pod` with `other`, where `pod` expects the member number `to`.
     fn admit(&mut self, pod: usize, other: usize, to: NodeId) -> Result<(), Refusal> {
         let Pod { volume, process, .. } = &self.pods[pod];
         let ensemble_id = process.as_ref().map_or(0, |process| process.peers.ensemble_id);

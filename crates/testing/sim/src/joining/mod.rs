@@ -1,14 +1,15 @@
 //! Members that join and replace themselves (`membership.auto_join`), under lost volumes, growth, shrinking and faults.
 //!
-//! Members and logs are real, and so are the decisions about joining. `pods` stands for a supervisor and its volumes, and `links`
-//! for the handshake between members. The logs stay short, so no snapshot is sent. After each turn of a member:
+//! Members and logs are real, and so are the decisions about joining. `pods` simulates a supervisor and its volumes,
+//! and `links` the connections. The logs stay short, so no snapshot is sent. A member's *number* identifies one data
+//! folder, while its ID can be reused. After each turn of a member:
 //!
 //! - there is one ensemble, until all its data is gone or it is restored;
 //! - a term has at most one leader;
 //! - a member leaves only if its volume is lost, its pod has a successor, or the ensemble shrinks;
 //! - a folder with data never takes another number.
 //!
-//! After each change the ensemble must heal by itself, and every member must hold every acknowledged write.
+//! After each change the ensemble must recover by itself, and every member must hold every acknowledged write.
 
 mod links;
 mod pods;
@@ -29,10 +30,10 @@ use crate::rng::Rng;
 const STEP: u64 = 10;
 /// `membership.replace_after`
 const REPLACE_AFTER: u64 = 2000;
-/// The longest time that an ensemble may take to heal after the last fault.
-const HEALS_WITHIN: u64 = 60_000;
-/// The seed modulo this number chooses the story.
-pub const STORIES: u64 = 5;
+/// The time limit for recovery after the last fault.
+const RECOVERS_WITHIN: u64 = 60_000;
+/// The number of scenarios. The seed modulo this number selects one.
+pub const SCENARIOS: u64 = 5;
 
 /// Counts of the events of a run, by name.
 pub type Counts = BTreeMap<&'static str, u64>;
@@ -43,31 +44,31 @@ struct World {
     now: u64,
     rng: Rng,
     pods: Vec<Pod>,
-    /// The configuration file lists the IDs up to this one. A process keeps the list of its start.
+    /// The highest ID in the configuration file. A process reads the file only at its start.
     listed: u64,
-    /// `member resize` runs for this size.
+    /// The target size while `member resize` runs.
     resizes_to: Option<u64>,
     faults_until: u64,
-    /// By the pods that dial and that answer.
+    /// The key is the dialling pod and the accepting pod.
     links: BTreeMap<(usize, usize), Link>,
-    /// The end of the cut between two pods, the lower one first.
+    /// The time at which each partition ends. The key has the lower pod first.
     cuts: BTreeMap<(usize, usize), u64>,
-    /// Requests to join, with their arrival and the ID whose admin address gets them.
+    /// Join requests in flight, each with its arrival time and its receiver's ID.
     requests: Vec<(u64, u64, JoinRequest)>,
     /// The newest list of members that any member has applied.
     members: Arc<Members>,
-    /// The entry after which that list holds.
+    /// The applied index at which `members` was published.
     applied: u64,
     /// The data folder of the leader of each term.
     leaders: BTreeMap<u64, u64>,
-    /// The numbers that may be removed.
-    doomed: BTreeSet<NodeId>,
+    /// The member numbers that the ensemble may remove.
+    removable: BTreeSet<NodeId>,
     written: Register,
     acknowledged: Vec<Register>,
     counts: Counts,
 }
 
-/// Runs the story of a seed.
+/// Runs the scenario of a seed.
 ///
 /// # Errors
 /// The first rule that is broken.
@@ -85,12 +86,12 @@ pub fn run(seed: u64) -> Result<Counts, String> {
         members: Arc::default(),
         applied: 0,
         leaders: BTreeMap::new(),
-        doomed: BTreeSet::new(),
+        removable: BTreeSet::new(),
         written: 0,
         acknowledged: Vec::new(),
         counts: Counts::new(),
     };
-    let verdict = match seed % STORIES {
+    let verdict = match seed % SCENARIOS {
         0 => world.lose_a_minority(3),
         1 => world.lose_a_minority(5),
         2 => world.lose_the_quorum(),
@@ -101,33 +102,33 @@ pub fn run(seed: u64) -> Result<Counts, String> {
     Ok(world.counts)
 }
 
-/// The stories.
+/// The scenarios.
 impl World {
     fn lose_a_minority(&mut self, size: u64) -> Verdict {
         self.scale(size);
-        self.heal()?;
+        self.run_faults_and_recover()?;
         for _ in 0..3 {
             let lost: Vec<u64> = (0..size / 2).map(|_| self.rng.between(1, size)).collect();
             lost.iter().for_each(|id| self.lose_volume(*id));
             if self.rng.percent(40) {
-                // The successor loses its volume too, at any step of its way.
+                // The replacement loses its volume too, at a random stage of joining.
                 let time = self.rng.below(3 * REPLACE_AFTER);
                 self.faults_until = self.now + time;
                 self.pass(time)?;
                 self.lose_volume(lost[0]);
             }
-            self.heal()?;
+            self.run_faults_and_recover()?;
         }
         Ok(())
     }
 
     fn lose_the_quorum(&mut self) -> Verdict {
         self.scale(3);
-        self.heal()?;
-        // With this, numbers differ from IDs.
+        self.run_faults_and_recover()?;
+        // Replace one member first, so that its number differs from its ID.
         let replaced = self.rng.between(1, 3);
         self.lose_volume(replaced);
-        self.heal()?;
+        self.run_faults_and_recover()?;
         let survivor = self.rng.between(1, 3);
         (1..=3).filter(|id| *id != survivor).for_each(|id| self.lose_volume(id));
         let version = self.members.version;
@@ -138,29 +139,29 @@ impl World {
         }
         // The survivor becomes an ensemble of its own, or all volumes are lost and one is restored, or none is.
         let pod = self.pod_of(survivor);
-        let way = self.rng.below(3);
-        let number = if way == 0 { self.pods[pod].volume.number } else { NodeId(survivor) };
-        (1..=3).filter(|id| way > 0 || *id == survivor).for_each(|id| self.lose_volume(id));
-        self.pods[pod].volume = Volume { is_alone: way < 2, ..Volume::empty(number, &mut self.rng) };
-        self.count(if way < 2 { "restored alone" } else { "all volumes lost" });
+        let variant = self.rng.below(3);
+        let number = if variant == 0 { self.pods[pod].volume.number } else { NodeId(survivor) };
+        (1..=3).filter(|id| variant > 0 || *id == survivor).for_each(|id| self.lose_volume(id));
+        self.pods[pod].volume = Volume { is_alone: variant < 2, ..Volume::empty(number, &mut self.rng) };
+        self.count(if variant < 2 { "restored alone" } else { "all volumes lost" });
         self.members = Arc::default();
         self.applied = 0;
         self.acknowledged = Vec::new();
         self.leaders.clear();
-        self.doomed.clear();
+        self.removable.clear();
         self.requests.clear();
-        self.heal()
+        self.run_faults_and_recover()
     }
 
     fn start_a_second_holder(&mut self) -> Verdict {
         self.scale(3);
-        self.heal()?;
+        self.run_faults_and_recover()?;
         let id = self.rng.between(1, 3);
         let old = self.pod_of(id);
         self.pods[old].is_wanted = false;
         self.add_pod(id);
         self.pass(3 * REPLACE_AFTER)?;
-        self.doomed.insert(self.pods[old].volume.number);
+        self.removable.insert(self.pods[old].volume.number);
         let until = self.now + self.rng.between(2 * REPLACE_AFTER, 6 * REPLACE_AFTER);
         if self.rng.percent(50) {
             self.pods[old].paused_until = until;
@@ -168,14 +169,14 @@ impl World {
         }
         // The address leads to the new pod, so the old one gets no connection again.
         (0..self.pods.len()).for_each(|other| self.cut(old, other, until));
-        self.heal()?;
+        self.run_faults_and_recover()?;
         self.until("the old holder stops", |world| world.pods[old].process.is_none())
     }
 
     fn grow_and_shrink(&mut self) -> Verdict {
         for size in [1, 3, 5] {
             self.scale(size);
-            self.heal()?;
+            self.run_faults_and_recover()?;
         }
         let last = self.pod_of(5);
         let to = Some(self.pods[self.pod_of(5)].volume.number);
@@ -189,24 +190,24 @@ impl World {
         self.faults_until = self.now + 2000;
         self.until("three members are left", |world| world.members.list.len() == 3)?;
         self.scale(3);
-        self.heal()?;
+        self.run_faults_and_recover()?;
         self.resizes_to = None;
         self.scale(5);
         let removed = [4, 5].map(|id| self.pod_of(id));
         removed.iter().for_each(|pod| self.pods[*pod].was_removed = false);
         self.until("removed members stop", |world| removed.iter().all(|pod| world.pods[*pod].was_removed))?;
         [4, 5].into_iter().for_each(|id| self.lose_volume(id));
-        self.heal()
+        self.run_faults_and_recover()
     }
 }
 
 impl World {
-    /// Lets faults strike for a while, waits until all listed members vote, and checks their data.
-    fn heal(&mut self) -> Verdict {
+    /// Injects faults for a while, waits until all listed members vote, and checks their data.
+    fn run_faults_and_recover(&mut self) -> Verdict {
         let time = self.rng.below(4 * REPLACE_AFTER);
         self.faults_until = self.now + time;
         self.pass(time)?;
-        self.until("the ensemble heals", |world| world.is_whole())?;
+        self.until("the ensemble heals", |world| world.is_healthy())?;
         let before = self.acknowledged.len();
         self.until("a write is acknowledged", |world| world.acknowledged.len() > before)?;
         let registers = self.acknowledged.clone();
@@ -216,11 +217,11 @@ impl World {
                 let state = process.member.published().state;
                 registers.iter().rev().all(|register| Registers::read(&state, *register) == Some(u64::from(*register)))
             };
-            world.pods.iter().filter(|pod| pod.is_wanted).all(holds_all) && world.is_whole()
+            world.pods.iter().filter(|pod| pod.is_wanted).all(holds_all) && world.is_healthy()
         })
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let wanted: Vec<&Pod> = self.pods.iter().filter(|pod| pod.is_wanted).collect();
         let is_well = |pod: &&Pod| {
             let votes = self.members.get(pod.volume.number).is_some_and(|entry| entry.voter);
@@ -232,7 +233,7 @@ impl World {
     }
 
     fn until(&mut self, event: &str, mut holds: impl FnMut(&mut World) -> bool) -> Verdict {
-        let deadline = self.now + HEALS_WITHIN;
+        let deadline = self.now + RECOVERS_WITHIN;
         while !holds(self) {
             if self.now > deadline {
                 return Err(format!("it does not happen that {event}"));
@@ -246,7 +247,7 @@ impl World {
         for _ in 0..time / STEP {
             self.now += STEP;
             if self.now < self.faults_until && self.rng.per_mille(12) {
-                self.strike();
+                self.inject_fault();
             }
             if self.now.is_multiple_of(250) {
                 self.write();
@@ -260,7 +261,7 @@ impl World {
     }
 
     /// One fault, most often for the leader or for a member that has no vote yet.
-    fn strike(&mut self) {
+    fn inject_fault(&mut self) {
         let votes = |pod: &Pod| self.members.get(pod.volume.number).is_some_and(|entry| entry.voter);
         let joining: Vec<usize> = (0..self.pods.len()).filter(|pod| !votes(&self.pods[*pod])).collect();
         let any = self.rng.position(self.pods.len());
@@ -309,12 +310,12 @@ impl World {
         let seats: Vec<Seat> = status.members.iter().map(seat).collect();
         let Ok(Some(next)) = next_removal(&seats, size) else { return };
         let id = status.members.iter().map(|member| member.id).find(|id| id_of(*id) == next).expect("it has a seat");
-        self.doomed.insert(id);
+        self.removable.insert(id);
         self.post(pod, Event::Change { tag: RequestTag(0), change: MembershipChange::Remove { id } });
     }
 
     /// Sends a member's request to the listed admin addresses. Some copies arrive long after it has joined.
-    fn ask(&mut self, request: &JoinRequest, listed: u64) {
+    fn send_join_request(&mut self, request: &JoinRequest, listed: u64) {
         for id in (1..=listed).filter(|id| *id != id_of(request.member.id)) {
             self.requests.push((self.now + self.rng.below(50), id, request.clone()));
             if self.rng.percent(30) {
@@ -331,7 +332,7 @@ impl World {
         }
     }
 
-    /// A member has applied this list.
+    /// Checks a list of members that a member has applied.
     fn observe(&mut self, members: &Arc<Members>, applied: u64) -> Verdict {
         let known = self.members.ensemble_id;
         let seen = members.ensemble_id;
@@ -344,7 +345,7 @@ impl World {
         self.applied = applied;
         let before = std::mem::replace(&mut self.members, Arc::clone(members));
         let mut gone = before.list.iter().map(|entry| entry.address.id).filter(|id| members.get(*id).is_none());
-        match gone.find(|id| !self.doomed.contains(id)) {
+        match gone.find(|id| !self.removable.contains(id)) {
             Some(id) => Err(format!("{id} is removed although it has its data")),
             None => Ok(()),
         }

@@ -19,12 +19,12 @@ use crate::rng::Rng;
 
 pub(super) struct Pod {
     pub(super) id: u64,
-    /// The supervisor keeps it running. Another pod runs on until it stops.
+    /// Whether the supervisor restarts the pod. An unwanted pod runs until it stops.
     pub(super) is_wanted: bool,
     pub(super) volume: Volume,
     pub(super) process: Option<Process>,
     pub(super) paused_until: u64,
-    /// It has stopped as a removed member.
+    /// The pod has stopped because its member was removed.
     pub(super) was_removed: bool,
     starts_at: u64,
 }
@@ -32,11 +32,11 @@ pub(super) struct Pod {
 pub(super) struct Volume {
     pub(super) disk: Disk,
     pub(super) number: NodeId,
-    /// The random number of the data folder.
+    /// The random identity of the data folder.
     pub(super) folder: u64,
-    /// The folders of the peers that it has met.
+    /// The identity of each peer's data folder, from the first handshake with that peer.
     pub(super) known: BTreeMap<NodeId, u64>,
-    /// It was restored as an ensemble of its own.
+    /// The volume was restored as an ensemble with one member.
     pub(super) is_alone: bool,
 }
 
@@ -50,7 +50,7 @@ pub(super) struct Process {
     pub(super) connected: BTreeMap<NodeId, usize>,
     pub(super) inbox: Vec<Event>,
     listed: u64,
-    asks_at: u64,
+    next_join_request_at: u64,
 }
 
 fn limits() -> Limits {
@@ -72,7 +72,7 @@ impl Volume {
 }
 
 impl Pod {
-    /// The shared configuration file, and the number in the folder.
+    /// The options from the shared configuration file, with the member number from the data folder.
     fn options(&self, listed: u64) -> Options {
         let Volume { number, is_alone, .. } = self.volume;
         let address = |id: u64| MemberAddress {
@@ -133,7 +133,7 @@ impl World {
         let time = self.rng.magnitude(10, 2 * REPLACE_AFTER);
         self.stop(pod, Death::PowerLost, time);
         let lost = std::mem::replace(&mut self.pods[pod].volume, Volume::empty(NodeId(id), &mut self.rng));
-        self.doomed.insert(lost.number);
+        self.removable.insert(lost.number);
         self.count("volumes lost");
     }
 
@@ -176,7 +176,7 @@ impl World {
             connected: BTreeMap::new(),
             inbox: Vec::new(),
             listed: self.listed,
-            asks_at: self.now,
+            next_join_request_at: self.now,
         });
         Ok(())
     }
@@ -204,10 +204,10 @@ impl World {
         process.inbox.extend(is_due.then_some(Event::Tick));
         process.inbox.drain(..).for_each(|event| process.member.step(now, event));
         let effects = process.member.drain(now);
-        if process.asks_at <= self.now {
-            process.asks_at = self.now + 500;
+        if process.next_join_request_at <= self.now {
+            process.next_join_request_at = self.now + 500;
             if let (Some(request), listed) = (process.member.join_request(), process.listed) {
-                self.ask(&request, listed);
+                self.send_join_request(&request, listed);
             }
         }
         self.carry_out(pod, effects)
@@ -242,7 +242,7 @@ impl World {
         effects.publish.map_or(Ok(()), |published| self.observe(&published.members, published.index))?;
         effects.answers.into_iter().for_each(|(tag, answer)| self.answered(pod, tag.0, answer.ok()));
         if let Some(why) = effects.retired {
-            if !self.doomed.contains(&number) {
+            if !self.removable.contains(&number) {
                 return Err(format!("{number} stops although its volume was never lost: {why}"));
             }
             self.pods[pod].was_removed = true;
@@ -272,7 +272,7 @@ impl World {
             Some(Answer::Join(answer)) if matches!(*answer, JoinAnswer::Adding | JoinAnswer::Replacing) => {
                 self.count(if *answer == JoinAnswer::Adding { "additions" } else { "replacements" });
                 if self.now < self.faults_until && self.rng.percent(40) {
-                    // The leader's entry reaches no voter, and the member that asks may still reach the leader.
+                    // The leader's entry reaches no voter, while the joining member may still reach the leader.
                     let votes = |other: &usize| self.members.get(self.pods[*other].volume.number).is_some();
                     let voters: Vec<usize> = (0..self.pods.len()).filter(votes).collect();
                     voters.into_iter().for_each(|other| self.cut(pod, other, self.now + 1500));

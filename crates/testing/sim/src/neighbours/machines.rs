@@ -1,4 +1,4 @@
-//! Three members on slow machines: processor, disk and network take time in proportion to the work. It knows no request.
+//! Three members on slow machines: processor, disk and network take time in proportion to the work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,25 +27,25 @@ pub(super) type Answered = (u64, Result<Answer, Failure>);
 struct Machine {
     member: Member,
     inbox: Vec<Event>,
-    /// Until when its core thread and its disk are busy.
+    /// The time until which the core thread is busy.
     busy_until: u64,
     disk_until: u64,
 }
 
-/// The members, and what is under way to them.
+/// The members and their pending events.
 pub(super) struct Machines {
     pub(super) now: u64,
     machines: BTreeMap<NodeId, Machine>,
     /// Events by time and number, each with the peer that sent it, if one did.
     events: BTreeMap<(u64, u64), (NodeId, Option<NodeId>, Event)>,
     numbered: u64,
-    /// Until when each lane is busy.
+    /// The time until which each lane is busy. The key is the sender, the receiver, and true for the bulk lane.
     lanes: BTreeMap<(NodeId, NodeId, bool), u64>,
     cut_off: Option<NodeId>,
     release: Release,
 }
 
-/// The limits are as small as the machines are slow. Without `isolation`, they are so large that nothing takes turns.
+/// Small limits, to match the slow machines. Without `isolation`, they are too large to interrupt a greedy request.
 fn limits(isolation: bool) -> Limits {
     let limits = Limits {
         entry_bytes: 16 << 10,
@@ -65,7 +65,7 @@ fn limits(isolation: bool) -> Limits {
 }
 
 impl Machines {
-    pub(super) fn new(chance: &mut Rng, isolation: bool) -> Machines {
+    pub(super) fn new(rng: &mut Rng, isolation: bool) -> Machines {
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Greedy), Arc::new(Quiet)];
         let address = |id: NodeId| {
             let name = format!("m{}", id.0);
@@ -85,7 +85,7 @@ impl Machines {
             };
             let recovered = raft::Recovered::default();
             let state = State::new(&TABLES);
-            let member = Member::restore(options, protocols.clone(), recovered, state, Now::default(), chance.next());
+            let member = Member::restore(options, protocols.clone(), recovered, state, Now::default(), rng.next());
             (id, Machine { member, inbox: Vec::new(), busy_until: 0, disk_until: 0 })
         };
         let mut machines = Machines {
@@ -115,7 +115,7 @@ impl Machines {
         self.machine(id).inbox.push(event);
     }
 
-    /// A member has no turn for so long.
+    /// Pauses a member for `time` nanoseconds.
     pub(super) fn pause(&mut self, id: NodeId, time: u64) {
         self.machine(id).busy_until = self.now + time;
     }

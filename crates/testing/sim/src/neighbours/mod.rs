@@ -1,10 +1,11 @@
 //! A greedy protocol beside a quiet one, while leaders change.
 //!
 //! The greedy clients flood, work in steps, scan, change thousands of rows at once and panic. The rules:
-//! - **Fairness.** Away from a fault, no write of the quiet protocol waits longer than [`LONGEST_WAIT`], and no leader is lost.
+//! - **Fairness.** Away from a fault, no write of the quiet protocol waits longer than [`LONGEST_WAIT`], and no leader
+//!   is lost.
 //! - **Leases.** The lease of the quiet protocol, which is kept alive, never ends.
-//! - **Steps.** An acknowledged request has all its steps, each once. A request that was not applied has none. No later request of its
-//!   stream comes between them.
+//! - **Steps.** An acknowledged request has all its steps, each once. A request that was not applied has none. No later
+//!   request of its stream comes between them.
 //! - **Atomicity.** No member shows a part of a decision, and all end with equal states.
 //!
 //! Disks and snapshots are left to the [`World`](crate::World).
@@ -25,35 +26,35 @@ use crate::rng::Rng;
 /// The longest wait of a quiet write. One greedy request takes up to a second on these machines.
 pub const LONGEST_WAIT: u64 = 150 * MILLISECOND;
 
-/// When the clients begin and end, and when the members must be equal.
+/// The times at which the load begins and ends, and at which the members must be equal, in nanoseconds.
 const BEGIN: u64 = 2 * SECOND;
 const END: u64 = 22 * SECOND;
 const SETTLED: u64 = 32 * SECOND;
-/// How long a fault may disturb. A member that was cut off has to catch up in this time.
+/// The time after a fault in which fairness is not checked. A partitioned member must catch up in this time.
 const DISTURBED: u64 = 3 * SECOND;
 
-/// What a run covered.
+/// The statistics of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Outcome {
-    /// Quiet writes away from a fault.
+    /// The number of quiet writes that no fault disturbed.
     pub quiet_writes: u64,
-    /// The longest wait among them, in nanoseconds.
+    /// The highest latency of those writes, in nanoseconds.
     pub longest_wait: u64,
-    /// What the greedy protocol cost all leaders.
+    /// The work of all leaders for the greedy protocol.
     pub greed: ProtocolWork,
-    /// Requests of which a change of leader left some steps.
+    /// The number of multi-step requests that a change of leader left incomplete.
     pub unfinished: u64,
 }
 
-enum Asked {
+enum Pending {
     Quiet { at: u64, client: usize },
     Greedy { greed: GreedyLoad, stream: u64, client: usize },
 }
 
 struct Run {
     machines: Machines,
-    chance: Rng,
-    asked: BTreeMap<u64, Asked>,
+    rng: Rng,
+    asked: BTreeMap<u64, Pending>,
     tags: u64,
     /// For each member: whether its quiet client waits, and the stream and the open requests of its greedy client.
     quiet: [bool; 3],
@@ -71,11 +72,11 @@ struct Run {
 /// # Errors
 /// The rule that was broken.
 pub fn run(seed: u64, isolation: bool) -> Result<Outcome, String> {
-    let mut chance = Rng::new(seed);
-    let first_fault = BEGIN + chance.between(SECOND, 3 * SECOND);
+    let mut rng = Rng::new(seed);
+    let first_fault = BEGIN + rng.between(SECOND, 3 * SECOND);
     let mut run = Run {
-        machines: Machines::new(&mut chance, isolation),
-        chance,
+        machines: Machines::new(&mut rng, isolation),
+        rng,
         asked: BTreeMap::new(),
         tags: 3,
         quiet: [false; 3],
@@ -109,8 +110,8 @@ impl Run {
             let tag = self.tag();
             self.machines.post(id, Event::Renew { tag, lease: LEASE });
             if now < END {
-                self.ask_quietly(client, id);
-                self.ask_greedily(client, id);
+                self.send_quiet_write(client, id);
+                self.send_greedy_burst(client, id);
             }
         }
         Ok(())
@@ -127,34 +128,34 @@ impl Run {
             self.machines.cut(None);
         }
         let Some(leader) = self.machines.leader().filter(|_| now >= self.fault.2 && now < END) else { return };
-        let lasts = self.chance.between(700 * MILLISECOND, SECOND);
-        match self.chance.below(3) {
+        let lasts = self.rng.between(700 * MILLISECOND, SECOND);
+        match self.rng.below(3) {
             0 => self.machines.post(leader, Event::Resign),
             1 => self.machines.pause(leader, lasts),
             _ => self.machines.cut(Some(leader)),
         }
-        self.fault = (now, now + lasts, now + lasts + DISTURBED + self.chance.between(SECOND, 3 * SECOND));
+        self.fault = (now, now + lasts, now + lasts + DISTURBED + self.rng.between(SECOND, 3 * SECOND));
     }
 
-    fn ask_quietly(&mut self, client: usize, id: NodeId) {
+    fn send_quiet_write(&mut self, client: usize, id: NodeId) {
         if std::mem::replace(&mut self.quiet[client], true) {
             return;
         }
         let tag = self.tag();
         let request = Bytes::copy_from_slice(&tag.0.to_be_bytes());
-        self.asked.insert(tag.0, Asked::Quiet { at: self.machines.now, client });
+        self.asked.insert(tag.0, Pending::Quiet { at: self.machines.now, client });
         self.machines.post(id, Event::Submit { tag, protocol: QUIET, client: 1, stream: StreamId::NONE, request });
     }
 
-    /// Sends a burst without waiting, once the burst before is answered.
-    fn ask_greedily(&mut self, client: usize, id: NodeId) {
+    /// Sends a pipelined burst of requests, once the previous burst has all its replies.
+    fn send_greedy_burst(&mut self, client: usize, id: NodeId) {
         let (stream, 0) = self.greedy[client] else { return };
-        let greed = GreedyLoad::ALL[self.chance.position(GreedyLoad::ALL.len())];
+        let greed = GreedyLoad::ALL[self.rng.position(GreedyLoad::ALL.len())];
         let floods = if greed == GreedyLoad::Flood { 150 } else { 1 };
         for greed in std::iter::once(greed).chain(std::iter::repeat_n(GreedyLoad::Flood, floods)) {
             let tag = self.tag();
             let request = greed.encode(stream, tag.0);
-            self.asked.insert(tag.0, Asked::Greedy { greed, stream, client });
+            self.asked.insert(tag.0, Pending::Greedy { greed, stream, client });
             self.greedy[client].1 += 1;
             self.machines
                 .post(id, Event::Submit { tag, protocol: GREEDY, client: 2, stream: StreamId(stream), request });
@@ -163,7 +164,7 @@ impl Run {
 
     fn answered(&mut self, (tag, answer): Answered) -> Result<(), String> {
         match self.asked.remove(&tag) {
-            Some(Asked::Quiet { at, client }) => {
+            Some(Pending::Quiet { at, client }) => {
                 self.quiet[client] = false;
                 self.acknowledged.extend(answer.is_ok().then_some(tag));
                 let wait = self.machines.now - at;
@@ -175,7 +176,7 @@ impl Run {
                     }
                 }
             }
-            Some(Asked::Greedy { greed, stream, client }) => {
+            Some(Pending::Greedy { greed, stream, client }) => {
                 self.greedy[client].1 -= 1;
                 let has_panicked = answer == Err(Failure::NotApplied(Reason::Panicked));
                 if (has_panicked && greed != GreedyLoad::Panic) || (answer.is_ok() && greed == GreedyLoad::Panic) {

@@ -1,4 +1,4 @@
-//! A greedy protocol and a quiet one. Their rows record what was decided, so that a state tells whether the member kept its rules.
+//! A greedy protocol and a quiet one. Their rows record each decision, so the final state shows any broken rule.
 
 use std::ops::Bound;
 
@@ -9,11 +9,11 @@ use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
 pub(super) const GREEDY: ProtocolId = ProtocolId(7);
 pub(super) const QUIET: ProtocolId = ProtocolId(6);
 
-/// Rows that come and go [`BULK_ROWS`] at a time.
+/// Rows that are put and deleted in multiples of [`BULK_ROWS`].
 pub(super) const BULK: TableId = TableId(0x70);
-/// Rows that steps put, by request and number.
+/// Rows of multi-step requests, by request number and row number.
 const SPREAD: TableId = TableId(0x71);
-/// The last request of each stream, and the proofs of a broken order.
+/// The last request of each stream, and a marker row if a request ran out of order.
 const STREAMS: TableId = TableId(0x72);
 const NOTES: TableId = TableId(0x60);
 
@@ -30,7 +30,7 @@ pub(super) const TABLES: [TableSpec; 4] = [
     TableSpec { id: STREAMS, name: "streams", history: History::Unversioned },
 ];
 
-/// What the greedy protocol does.
+/// The kinds of request of the greedy protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GreedyLoad {
     /// Puts a large value.
@@ -39,11 +39,11 @@ pub(super) enum GreedyLoad {
     Spread,
     /// Puts many rows at once.
     Fill,
-    /// Deletes those rows at once.
+    /// Deletes all rows of `Fill` at once.
     Clear,
-    /// Reads many rows for nothing.
+    /// Looks up many rows that do not exist.
     Scan,
-    /// Puts half of a fill, and panics.
+    /// Puts some rows, and panics.
     Panic,
 }
 
@@ -57,7 +57,7 @@ impl GreedyLoad {
         GreedyLoad::Panic,
     ];
 
-    /// Numbers rise within a stream.
+    /// Encodes a request. `number` must rise within a stream.
     pub(super) fn encode(self, stream: u64, number: u64) -> Bytes {
         let padding = vec![0; if self == GreedyLoad::Flood { 4_000 } else { 0 }];
         [&[self as u8][..], &stream.to_be_bytes(), &number.to_be_bytes(), &padding].concat().into()
@@ -124,7 +124,7 @@ impl Protocol for Greedy {
             GreedyLoad::Panic => {
                 let rows = if number[7] % 2 == 0 { BULK_ROWS / 2 } else { 1 };
                 (0..rows).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE));
-                // As a panic unwinds, but without a line on the terminal.
+                // Unwinds like a panic, but prints no message.
                 std::panic::resume_unwind(Box::new("the greedy protocol has a bug"));
             }
         }
@@ -134,7 +134,7 @@ impl Protocol for Greedy {
     fn expire(&self, _: &Context, _: &mut Transaction<'_>, _: LeaseId) {}
 }
 
-/// Puts its request as a key. The first one grants [`LEASE`], which is never granted again.
+/// A protocol that stores each request as a key. The first request grants [`LEASE`], which is never granted again.
 pub(super) struct Quiet;
 
 impl Protocol for Quiet {

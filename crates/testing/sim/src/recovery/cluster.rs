@@ -1,4 +1,4 @@
-//! Machines with their connections, their requests to join, and the writes of a client. It judges nothing.
+//! The cluster of a recovery case: machines, their connections, their join requests, and a client's writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,13 +34,13 @@ pub(super) struct Cluster {
     pub(super) isolated: BTreeSet<usize>,
     /// The last write that was sent.
     pub(super) written: Register,
-    /// The acknowledged writes, and whether their loss was named.
+    /// The acknowledged writes, each with whether its loss was reported.
     pub(super) acknowledged: BTreeMap<Register, bool>,
-    /// The machine whose disk is to fail, as a crash. Any other member that stops breaks the rule.
+    /// The machine that is expected to crash on a disk error. The case fails if any other member stops.
     pub(super) crashes: Option<usize>,
 }
 
-/// The value of a write. Its bytes stand nowhere else on a disk.
+/// The value of a write. Its bytes occur nowhere else on a disk.
 pub(super) fn value(register: Register) -> u64 {
     0x5eed_c0de_a5a5_0000 + u64::from(register)
 }
@@ -66,7 +66,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The same disks, after all members were killed.
+    /// A copy of the cluster in which all members were killed.
     pub(super) fn killed(&self, seed: u64) -> Cluster {
         Cluster {
             now: self.now,
@@ -88,12 +88,12 @@ impl Cluster {
         self.machines[machine].process.as_ref().map(|process| &process.member)
     }
 
-    /// The machines that clients of production use.
+    /// The machines that serve clients: all except those that were split off for a recovery drill.
     pub(super) fn production(&self) -> Vec<usize> {
         (0..self.machines.len()).filter(|machine| !self.machines[*machine].is_drill).collect()
     }
 
-    /// The leader of production.
+    /// The leader among the production machines.
     pub(super) fn leader(&self) -> Option<usize> {
         let leads = |machine: &usize| {
             let status = self.member(*machine).filter(|_| !self.isolated.contains(machine)).map(Member::status);
@@ -125,7 +125,7 @@ impl Cluster {
         (0..self.machines.len()).for_each(|other| self.disconnect(machine, other));
     }
 
-    pub(super) fn heal_network(&mut self) {
+    pub(super) fn end_partitions(&mut self) {
         self.isolated.clear();
     }
 
@@ -135,7 +135,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a write to a member, and lets it go as far as it can without a timeout.
+    /// Sends a write to a member, and runs one step of the clock. That commits the write if the cluster is healthy.
     pub(super) fn write(&mut self, machine: usize, padding: u16) -> Verdict<Register> {
         self.written += 1;
         let register = self.written;
@@ -184,7 +184,7 @@ impl Cluster {
         Ok(true)
     }
 
-    /// A member has stopped by itself.
+    /// Handles a member's fatal error: restarts the member if the crash was expected, and fails otherwise.
     fn crash(&mut self, machine: usize, why: &str) -> Verdict {
         self.crashes.take_if(|expected| *expected == machine).ok_or(format!("m{} stops: {why}\n", machine + 1))?;
         self.restart_after_crash(machine);
@@ -250,7 +250,7 @@ impl Cluster {
         }
     }
 
-    /// Each member dials its peers. Two are connected while each is welcome at the other.
+    /// Lets each member dial its peers. Two members are connected while each accepts the other.
     fn connect_all(&mut self) {
         for one in 0..self.machines.len() {
             for other in 0..one {
@@ -273,14 +273,14 @@ impl Cluster {
         }
     }
 
-    /// The numbers that a member looks for at the address of another machine.
+    /// The member numbers that a member expects at the address of another machine.
     fn peers_at(&self, machine: usize, other: usize) -> Vec<NodeId> {
         let Some(Process { peers, guests, .. }) = &self.machines[machine].process else { return Vec::new() };
         let all = peers.list.iter().map(|member| member.id).chain(guests.iter().copied());
         all.filter(|peer| id_of(*peer) == self.machines[other].id).collect()
     }
 
-    /// Whether the member is welcome.
+    /// Runs the handshake, and returns whether `other` accepts the member.
     fn dial(&mut self, machine: usize, other: usize) -> bool {
         let mut is_welcome = false;
         if self.isolated.contains(&machine) || self.isolated.contains(&other) {
@@ -302,7 +302,7 @@ impl Cluster {
         is_welcome
     }
 
-    /// One round of an empty member's requests, with the checks on both sides.
+    /// Sends one round of an empty member's join requests, with the checks on both sides.
     fn ask_to_join(&mut self, machine: usize) {
         let Some(request) = self.member(machine).and_then(Member::join_request) else { return };
         let others = (0..self.machines.len()).filter(|other| *other != machine && !self.isolated.contains(other));

@@ -23,7 +23,7 @@ pub(super) fn equal_logs() -> Verdict<Case> {
     Ok(each_subset(cluster, copies))
 }
 
-/// One member lacks the last two.
+/// One member lacks the last two of four entries.
 pub(super) fn lagging_member() -> Verdict<Case> {
     let (mut cluster, leader) = with_writes(2, 0)?;
     let lagging = (leader + 1) % 3;
@@ -40,13 +40,13 @@ pub(super) fn uncommitted_entry() -> Verdict<Case> {
     Ok(each_subset(cluster, copies(4).chain([(leader, uncommitted)]).collect()))
 }
 
-/// A second leader has written the last two, and has cut an entry off the log of the first one.
+/// A second leader has written the last two entries, and has truncated an entry from the first leader's log.
 pub(super) fn two_terms() -> Verdict<Case> {
     let (mut cluster, first) = with_writes(2, 0)?;
     cluster.isolate(first);
     let cut = cluster.write(first, 0)?;
     cluster.stop(first, Death::Killed);
-    cluster.heal_network();
+    cluster.end_partitions();
     cluster.pass(2000)?;
     cluster.start(first);
     cluster.pass(1000)?;
@@ -61,10 +61,10 @@ pub(super) fn merged_folders() -> Verdict<Case> {
     Ok(Box::new(move |number| {
         let mut cluster = with_damage(&intact, &copies, number);
         let survived = cluster.held();
-        let must_heal = cluster.acknowledged.keys().all(|write| survived.contains(write));
+        let must_repair = cluster.acknowledged.keys().all(|write| survived.contains(write));
         cluster.recover_majority(0)?;
         cluster.start(0);
-        cluster.judge(&survived, must_heal)
+        cluster.judge(&survived, must_repair)
     }))
 }
 
@@ -98,13 +98,13 @@ fn with_damage(intact: &Cluster, copies: &[Copy], number: u64) -> Cluster {
     cluster
 }
 
-/// The cluster must heal if a majority starts, and those members hold every write.
+/// Starts and checks the cluster. It must repair itself if a majority starts and those members hold every write.
 fn start_and_judge(mut cluster: Cluster) -> Verdict<Outcome> {
     let survived = cluster.held();
     let has_end = |machine: &&Machine| has_end_of_log(machine);
     let starting: Vec<_> = cluster.machines.iter().filter(has_end).map(|machine| &machine.folder).collect();
     let in_reach = held(starting.iter().copied());
-    let must_heal = starting.len() >= 2 && cluster.acknowledged.keys().all(|write| in_reach.contains(write));
+    let must_repair = starting.len() >= 2 && cluster.acknowledged.keys().all(|write| in_reach.contains(write));
     let is_all_refused = starting.is_empty();
     cluster.start_all();
     if let Some(machine) = cluster.crashes.take_if(|machine| cluster.machines[*machine].process.is_none()) {
@@ -114,7 +114,7 @@ fn start_and_judge(mut cluster: Cluster) -> Verdict<Outcome> {
         let is_kept = cluster.held() == survived && cluster.machines.iter().all(|machine| machine.refusal.is_some());
         return is_kept.then_some(Outcome::Named).ok_or_else(|| "a log without its end is used or changed\n".into());
     }
-    cluster.judge(&survived, must_heal)
+    cluster.judge(&survived, must_repair)
 }
 
 /// A member starts only if the last segment of its log is there.
@@ -168,7 +168,7 @@ fn wipe_values(bytes: &mut [u8]) {
     offsets.into_iter().for_each(|offset| bytes[offset + 7] ^= 1);
 }
 
-/// What happens to the files of one member.
+/// A fault in the files of one member.
 #[derive(Clone, Copy, Debug)]
 enum FileFault {
     None,
@@ -248,7 +248,7 @@ fn with_file_faults(intact: &Cluster, number: u64) -> Cluster {
 const REPAIRS_OF_ENTRIES: [u64; 3] = [0x421, 0x881, 0x222];
 /// Cases of `files`: all lack a covered segment, and two need the snapshot of the third.
 const REPAIRS_OF_FILES: [u64; 3] = [111, 947, 338];
-/// No start and repair takes more operations on one folder.
+/// An upper bound for the file operations of a start and a repair on one folder.
 const OPERATIONS_MAX: u64 = 150;
 pub(super) const CRASH_CASES: u64 = 6 * 3 * 2 * OPERATIONS_MAX;
 
@@ -273,7 +273,7 @@ pub(super) fn crashes() -> Verdict<Case> {
     }))
 }
 
-/// No log of a repair has more records.
+/// An upper bound for the records in a log under repair.
 const RECORDS_MAX: u64 = 8;
 pub(super) const SECOND_FAULT_CASES: u64 = 7 * 7 * 7 * RECORDS_MAX;
 

@@ -1,4 +1,4 @@
-//! One machine: its data folder, and the process on it. It may not know the other machines.
+//! One machine of a recovery case: its data folder and its process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -19,18 +19,18 @@ pub(super) struct Machine {
     pub(super) id: u64,
     pub(super) folder: DataFolder,
     pub(super) process: Option<Process>,
-    /// The error with which it has refused to start.
+    /// The error of the last start, if that start failed.
     pub(super) refusal: Option<String>,
-    /// It runs a drill, so clients of production do not use it.
+    /// The machine was split off to rehearse a recovery, so production clients do not use it.
     pub(super) is_drill: bool,
 }
 
 pub(super) struct DataFolder {
     pub(super) disk: Disk,
     pub(super) number: NodeId,
-    /// The random number by which peers know it.
+    /// The random number by which peers recognize this folder.
     pub(super) identity: u64,
-    /// The identities of the peers that it has met.
+    /// The identity of each peer's data folder, from the first handshake with that peer.
     pub(super) known: BTreeMap<NodeId, u64>,
 }
 
@@ -71,7 +71,7 @@ impl DataFolder {
         DataFolder { disk: self.disk.copy(), known: self.known.clone(), ..*self }
     }
 
-    /// The folder of a founder that begins with data.
+    /// Creates the folder of a founding member with restored or recovered data.
     pub(super) fn founded(beginning: Beginning, options: &Options, rng: &mut Rng) -> Verdict<DataFolder> {
         let folder = DataFolder::empty(options.id, rng);
         let [log, snapshots] = folder.disk.handles();
@@ -90,7 +90,7 @@ impl Machine {
         Machine { id, folder, process: None, refusal: None, is_drill: false }
     }
 
-    /// The shared configuration file with these IDs, and the number in the folder.
+    /// The options for a configuration file with these IDs, with the member number from the data folder.
     pub(super) fn options(&self, listed: impl IntoIterator<Item = u64>) -> Options {
         let number = self.folder.number;
         let address = |id: u64| MemberAddress {

@@ -1,5 +1,5 @@
-//! Enumeration of the cases of recovery: all of them, not a sample. Members, logs, snapshots and repairs are real. Disks are in
-//! memory, and network and disks take no time.
+//! Enumeration of the cases of recovery: all of them, not a sample. Members, logs, snapshots and repairs are real.
+//! Disks are in memory, and network and disks take no time.
 //!
 //! | module | job |
 //! |---|---|
@@ -16,23 +16,24 @@ mod sequences;
 
 pub use self::oracle::Outcome;
 
-/// The rule that a case has broken, in words.
+/// A result whose error describes the broken rule.
 type Verdict<T = ()> = Result<T, String>;
 
 /// A numbered set of cases.
 pub struct Family {
-    /// Its name on the command line.
+    /// The family's name on the command line.
     pub name: &'static str,
     /// The number of its cases.
     pub cases: u64,
-    /// Builds what its cases begin with.
+    /// Builds the initial cluster that the cases share.
     prepare: fn() -> Verdict<Case>,
 }
 
 /// Runs the case with a number.
 type Case = Box<dyn Fn(u64) -> Verdict<Outcome>>;
 
-/// All families. The first is that of Alagappan et al. (FAST 2018): four entries on three members, damaged in all 4,096 ways.
+/// All families. The first is that of Alagappan et al. (FAST 2018): four entries on three members, damaged in all 4,096
+/// ways.
 pub const FAMILIES: [Family; 9] = [
     Family { name: "entries", cases: 1 << 12, prepare: damage::equal_logs },
     Family { name: "lagging", cases: 1 << 10, prepare: damage::lagging_member },

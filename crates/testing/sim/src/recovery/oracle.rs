@@ -1,6 +1,7 @@
-//! The rule for every case: **an acknowledged write that any disk held is served, or it is still on a disk and a status names it.**
+//! The rule for every case: **an acknowledged write that any disk held is served, or it is still on a disk and a status
+//! reports the loss.**
 //!
-//! The oracle finds a write on a disk by the bytes of its value. It uses no code of the repair for that.
+//! The oracle finds a write on a disk by the bytes of its value, without any of the repair code.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -13,20 +14,20 @@ use super::machine::{DataFolder, Machine};
 use crate::registers::{Register, Registers};
 
 /// The longest time that a cluster may take to serve all writes again, in milliseconds.
-const HEALS_WITHIN: u64 = 20_000;
-/// A loss must be named for this long, in milliseconds. Meanwhile nothing may change for the worse.
+const RECOVERS_WITHIN: u64 = 20_000;
+/// The time for which the cluster runs on after it reports a loss, in milliseconds. The rule must still hold then.
 const NAMED_FOR: u64 = 2_000;
 
-/// The end of a case that keeps the rule.
+/// The outcome of a case that passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// All acknowledged writes are served.
     Served,
-    /// Some are not. No member pretends otherwise, and no intact copy is erased.
+    /// Some writes are not served. The loss is reported, and no intact copy is erased.
     Named,
 }
 
-/// The writes whose values stand in these bytes, each with its offset.
+/// The writes whose values occur in these bytes, each with its offset.
 pub(super) fn writes_in(bytes: &[u8]) -> impl Iterator<Item = (Register, usize)> {
     let [_, _, fixed @ ..] = value(0).to_le_bytes();
     let candidates = (2..bytes.len()).filter(move |at| bytes[*at] == fixed[0] && bytes[*at..].starts_with(&fixed));
@@ -50,16 +51,17 @@ impl Cluster {
         held(self.machines.iter().map(|machine| &machine.folder).chain(&self.moved_aside))
     }
 
-    /// Lets the cluster run until it has healed or names a loss, and judges it. `held` are the writes that survived the fault.
-    pub(super) fn judge(&mut self, held: &BTreeSet<Register>, must_heal: bool) -> Verdict<Outcome> {
-        self.pass_until(HEALS_WITHIN, |cluster| cluster.is_healed() || (!must_heal && cluster.names_a_loss()))?;
-        if !self.is_healed() {
+    /// Runs the cluster until it is repaired or reports a loss, and checks the rule. `held` are the writes that
+    /// survived the fault.
+    pub(super) fn judge(&mut self, held: &BTreeSet<Register>, must_repair: bool) -> Verdict<Outcome> {
+        self.pass_until(RECOVERS_WITHIN, |cluster| cluster.is_repaired() || (!must_repair && cluster.names_a_loss()))?;
+        if !self.is_repaired() {
             self.pass(NAMED_FOR)?;
         }
-        self.verdict(held, must_heal).map_err(|broken| format!("{broken}\n{}", self.describe()))
+        self.verdict(held, must_repair).map_err(|broken| format!("{broken}\n{}", self.describe()))
     }
 
-    fn verdict(&mut self, held: &BTreeSet<Register>, must_heal: bool) -> Verdict<Outcome> {
+    fn verdict(&mut self, held: &BTreeSet<Register>, must_repair: bool) -> Verdict<Outcome> {
         let serving = self.serving();
         let still_held = self.held();
         let is_served =
@@ -74,7 +76,7 @@ impl Cluster {
             if held.contains(register) && !still_held.contains(register) {
                 return Err(format!("the last copy of write {register} is erased"));
             }
-            if must_heal {
+            if must_repair {
                 return Err(format!("write {register} is not served, although each write had an intact copy"));
             }
             let was_named = self.acknowledged.get_mut(register).expect("it is acknowledged");
@@ -101,7 +103,7 @@ impl Cluster {
     }
 
     /// Whether each member that runs is a voter that serves all writes.
-    fn is_healed(&self) -> bool {
+    fn is_repaired(&self) -> bool {
         let serving = self.serving();
         let is_current = |member: &&Member| {
             let state = member.published().state;

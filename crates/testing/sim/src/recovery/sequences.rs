@@ -9,20 +9,20 @@ use super::machine::{DataFolder, Machine, protocols};
 use super::{Outcome, Verdict};
 use crate::disk::Death;
 
-/// A number is the place of a machine among those of production.
+/// One event of a sequence. A `usize` is an index into the production machines.
 #[derive(Clone, Copy, Debug)]
 enum Step {
     LostDisk(usize),
-    /// A follower is started from an old copy of its folder. The leader is there.
+    /// A follower restarts from an old copy of its folder, while the leader is reachable.
     OldCopy,
-    /// The same, but the leader is cut off, and the other members lack its last writes. It may also restart.
+    /// Followers restart from old copies without the leader's last writes. The leader is partitioned, and may restart.
     OldCopyWithoutLeader {
         restarts: bool,
     },
-    /// The same, and the others purge the beginning of their new history and restart before the leader returns.
+    /// Like `OldCopyWithoutLeader`, but the followers purge their logs and restart before the leader returns.
     OldCopyAndPurge,
     Join,
-    /// A member is removed and becomes a cluster of its own, while the files still list it.
+    /// A member is removed and becomes a cluster of its own, while the configuration files still list it.
     Drill(usize),
     /// All members stop. One gets the history of all folders, and the others join it.
     RecoverMajority(usize),
@@ -66,10 +66,10 @@ impl Cluster {
 
     /// Judges the cluster after a step, and again after each member has had the chance to acknowledge a write.
     fn settle(&mut self) -> Verdict<Outcome> {
-        // No rule can keep a write whose last disk the step itself has taken.
+        // A write is exempt if the step itself destroyed its last copy.
         let held = self.held();
         self.acknowledged.retain(|write, _| held.contains(write));
-        self.heal_network();
+        self.end_partitions();
         self.start_all();
         self.pass(500)?;
         self.judge(&held, false)?;
@@ -100,7 +100,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Gives a machine an empty folder, and returns the one before.
+    /// Gives a machine an empty folder, and returns the old folder.
     fn empty(&mut self, machine: usize) -> DataFolder {
         self.stop(machine, Death::Killed);
         let empty = DataFolder::empty(NodeId(self.machines[machine].id), &mut self.rng);
@@ -166,7 +166,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// `conclave member recover-majority`. Gives whether it has named a loss, or `None` if it has refused.
+    /// Runs `conclave member recover-majority`. Returns whether the command reported a loss, or `None` if it refused.
     fn recover(&mut self, machine: usize, sources: &[usize]) -> Verdict<Option<bool>> {
         let options = self.machines[machine].options(1..=self.machines.len() as u64);
         let mut survivors = Vec::new();
@@ -186,7 +186,8 @@ impl Cluster {
         Ok(Some(names_a_loss))
     }
 
-    /// Takes a backup, writes on, moves all folders aside, and restores it. The command names the end of the backup.
+    /// Takes a backup, writes once more, moves all folders aside, and restores the backup. The later write counts as a
+    /// reported loss, because the command prints where the backup ends.
     fn restore(&mut self) -> Verdict {
         let Some(leader) = self.leader() else { return Ok(()) };
         let state = self.member(leader).expect("it leads").published().state;

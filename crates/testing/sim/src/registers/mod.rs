@@ -1,9 +1,9 @@
-//! A protocol for simulation only: registers with put, get, compare-and-set and delete, leases with registers
-//! attached, and exchanges of several registers at once. It stands where a real protocol stands, uses all that the
-//! member offers to one, and is simple enough that its whole meaning can be written down again in `check::model`.
+//! A protocol for simulation only: registers with put, get, compare-and-set and delete, leases, and atomic *exchanges*
+//! of several registers. It uses the member as a real protocol does, and is simple enough for a second implementation
+//! in `check::model`.
 //!
-//! Every request that changes something also leaves a receipt (a row that says which request it was), so that the
-//! committed log itself tells what was done, once and in which order. Every change has a revision of its own.
+//! Each request that changes the state also writes a *receipt*: a row with the request's ID. So the committed log shows
+//! which requests were applied, how often and in which order. Each change has its own revision.
 
 mod protocol;
 mod wire;
@@ -16,89 +16,89 @@ pub type Register = u16;
 /// A request's number, unique in a simulation.
 pub type RequestId = u64;
 
-/// What a client asks for.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// The request's number.
     pub id: RequestId,
     /// The client's number.
     pub client: u32,
-    /// What is asked for.
+    /// The requested operation.
     pub action: Action,
 }
 
-/// Something that can be asked for.
+/// An operation on registers or leases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Set a register, and attach it to a lease (0: to none).
     Put {
-        /// Which.
+        /// The register to set.
         register: Register,
-        /// To what.
+        /// The new value.
         value: u64,
         /// The lease.
         lease: i64,
-        /// So many bytes more, to have large requests.
+        /// The number of filler bytes, which make the request large.
         padding: u32,
     },
-    /// Read a register where the leader decides.
+    /// Read a register at the leader.
     Get {
-        /// Which.
+        /// The register to read.
         register: Register,
     },
-    /// Set a register if it holds what is expected (`None`: if there is no such register).
+    /// Set a register if it has the expected value.
     CompareAndSet {
-        /// Which.
+        /// The register to set.
         register: Register,
-        /// What it must hold.
+        /// The expected value. `None` means that the register must not exist.
         expected: Option<u64>,
-        /// What it is to hold.
+        /// The new value.
         value: u64,
     },
-    /// Remove a register; a refusal if there is none.
+    /// Delete a register. Refused if the register does not exist.
     Delete {
-        /// Which.
+        /// The register to delete.
         register: Register,
     },
-    /// Set or remove several registers if all of several hold what is expected; else nothing.
+    /// Set or delete several registers atomically, if all compares succeed.
     Exchange {
-        /// What must hold.
+        /// The expected values.
         expected: Vec<(Register, Option<u64>)>,
-        /// What is to hold.
+        /// The new values. `None` deletes the register.
         wanted: Vec<(Register, Option<u64>)>,
     },
-    /// Begin a lease; a refusal if it exists.
+    /// Grant a lease. Refused if the lease exists.
     Grant {
-        /// Its number.
+        /// The lease's ID.
         lease: i64,
-        /// Its span in milliseconds.
+        /// The lease's TTL.
         ttl_milliseconds: u64,
     },
-    /// End a lease and remove what is attached to it; a refusal if there is none.
+    /// Revoke a lease and delete its registers. Refused if the lease does not exist.
     Revoke {
-        /// Its number.
+        /// The lease's ID.
         lease: i64,
     },
 }
 
-/// What was decided.
+/// The reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The revision the decision made, or, if it changed nothing, the revision it saw.
+    /// The revision that the request created or, if it changed nothing, read.
     pub revision: u64,
-    /// What it is.
+    /// The result.
     pub answer: Answer,
 }
 
-/// A decision.
+/// The result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
-    /// It was done.
+    /// The change was applied.
     Done,
-    /// It was not done, for what was expected does not hold (or the lease or register is not there, or is already).
+    /// Nothing changed: a compare failed, the register or lease is missing, or the lease already exists.
     Refused,
-    /// What the register holds.
+    /// The value that a read found.
     Holds(Option<u64>),
-    /// The request could not be read.
+    /// The request could not be decoded.
     Unreadable,
 }

@@ -1,5 +1,4 @@
-//! The decisions: what each request does to the tables. It is the code under test only in so far as it uses the
-//! member and the tables; its own meaning is checked against `check::model`.
+//! Execution of the registers' requests on the state's tables. A test compares it with `check::model`.
 
 use bytes::{BufMut, Bytes};
 use node::{Context, LeaseRenewal, Protocol, ProtocolId};
@@ -9,9 +8,9 @@ use super::{Action, Answer, Register, Reply, Request, RequestId};
 
 /// The registers, by their big-endian number.
 const REGISTERS: TableId = TableId(0x70);
-/// The last request done for each client: key is the client's number, value the request's.
+/// The ID of each client's last applied request, by client number.
 pub const RECEIPTS: TableId = TableId(0x71);
-/// The last lease that ran out: one row, which holds its number.
+/// One row with the ID of the lease that expired last.
 pub const EXPIRIES: TableId = TableId(0x72);
 
 /// The protocol.
@@ -19,16 +18,15 @@ pub const EXPIRIES: TableId = TableId(0x72);
 pub struct Registers;
 
 impl Registers {
-    /// Its number.
+    /// The protocol's ID.
     pub const ID: ProtocolId = ProtocolId(7);
 
     /// The table of the registers.
     pub const REGISTERS: TableId = REGISTERS;
 
-    /// What a change says of a register: at which revision, which, and what it holds since. `None` if it is a change of
-    /// something else.
+    /// Decodes a change into its revision, its register and the new value. `None` for a change of another table.
     #[must_use]
-    pub fn told(change: &Change) -> Option<(u64, Register, Option<u64>)> {
+    pub fn decode_change(change: &Change) -> Option<(u64, Register, Option<u64>)> {
         if change.table != REGISTERS {
             return None;
         }
@@ -40,7 +38,7 @@ impl Registers {
         Some((change.revision, register, holds))
     }
 
-    /// What a register holds in a state.
+    /// The value of a register in a state.
     #[must_use]
     pub fn read(state: &state::State, register: Register) -> Option<u64> {
         let row = state.get(REGISTERS, &register.to_be_bytes())?;
@@ -91,7 +89,7 @@ impl Protocol for Registers {
                 answer
             }
         };
-        // Whatever was done has claimed its revision by now; a refusal tells what it saw.
+        // The state now has the new revision after a change, and the revision that was read otherwise.
         Reply { revision: transaction.state().revision(), answer }.encode()
     }
 
@@ -143,7 +141,7 @@ fn act(transaction: &mut Transaction<'_>, action: &Action) -> Answer {
     Answer::Done
 }
 
-/// Writes first and compares then, so that the way back through a savepoint is walked as real protocols walk it.
+/// Writes before it compares, to exercise the rollback to a savepoint as real protocols do.
 fn exchange(
     transaction: &mut Transaction<'_>,
     expected: &[(Register, Option<u64>)],

@@ -1,4 +1,4 @@
-//! The bytes of requests and replies. Little-endian, no frills.
+//! Encoding of requests and replies. All numbers are little-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -52,7 +52,7 @@ impl Request {
         out.freeze()
     }
 
-    /// Reads a request. `None` if the bytes are none.
+    /// Decodes a request. Returns `None` if the bytes are malformed.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Request> {
         let input = &mut bytes;
@@ -104,7 +104,7 @@ impl Reply {
         out.freeze()
     }
 
-    /// Reads a reply. `None` if the bytes are none.
+    /// Decodes a reply. Returns `None` if the bytes are malformed.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Reply> {
         let input = &mut bytes;

@@ -8,111 +8,110 @@ use raft::{Entries, Fetch, Lane};
 
 use crate::network::{Direction, Due, Pair};
 
-/// A part of a fault that comes later.
-pub(super) enum Strike {
-    /// A process is killed, if it runs.
+/// A scheduled step of a fault that has several steps.
+pub(super) enum FaultStep {
+    /// Kills a process, if it runs.
     Kill(NodeId),
-    /// These ways are blocked for so long.
+    /// Blocks these directions for a duration in nanoseconds.
     Block(Vec<Direction>, u64),
-    /// A process stops in an orderly way.
+    /// Stops a process gracefully.
     Stop(NodeId),
 }
 
-/// What is to be taken back when a fault is over.
+/// The change to undo when a fault ends.
 pub(super) enum FaultUndo {
-    /// Blocks of these ways.
+    /// Unblocks these directions.
     Blocks(Vec<Direction>),
-    /// The conditions of these ways.
+    /// Restores the normal conditions of these directions.
     Conditions(Vec<Direction>),
-    /// A process is no longer sluggish, or its disk no longer slow or full.
     Sluggish(NodeId),
     SlowSync(NodeId),
     DiskFull(NodeId),
-    /// What a disk does behind its member's back.
-    Harm(NodeId),
-    /// Connections for snapshots break no more.
+    /// Ends the pending faults and the read errors of a disk.
+    DiskCorruption(NodeId),
+    /// Snapshot transfers return to their normal failure rate.
     Transfers,
     /// All links carry entries again.
     StalledLinks,
-    /// A clock runs on.
+    /// A frozen clock runs again.
     Frozen(NodeId),
-    /// Clients are themselves again.
+    /// Clients and watchers behave normally again.
     ClientMode,
 }
 
-/// A read that is under way.
+/// A read of the log that is in progress.
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) fetch: Fetch,
-    /// It waits for seconds, or until its entries are gone.
+    /// The read waits for seconds, or until its entries are truncated or purged.
     pub(super) hangs: bool,
-    /// Its result, if it hangs after the disk has answered.
+    /// The result, if the read hangs after the disk has returned it.
     pub(super) early: Option<Entries<Batch>>,
 }
 
-/// Something that will happen.
+/// A scheduled action.
 pub(super) enum Action {
-    /// A member's turn comes.
+    /// A member runs one iteration of its event loop.
     Turn { id: NodeId, token: u64 },
     /// Messages on a lane have arrived.
     Deliver(Due),
-    /// A message that goes its own way has arrived.
+    /// A message arrives outside its lane: it was reordered or duplicated, or its sender has died.
     Arrive { to: NodeId, from: NodeId, message: Box<PeerMessage> },
-    /// Somebody tries to connect two members.
+    /// Two members try to connect.
     Attempt(Pair),
-    /// A process learns that a connection stands or broke.
-    Learn { id: NodeId, life: u64, peer: NodeId, generation: u64, stands: bool },
-    /// Nothing came this way for so long that the receiver gives the connection up.
-    Silent { way: Direction, since: u64 },
-    /// The receiver of a stalled lane gives this connection up.
-    LaneTimeout { way: Direction, generation: u64 },
-    /// A disk is done with a write.
-    Synced { id: NodeId, life: u64 },
-    /// A log whose disk was full looks whether there is room.
-    RetryFullDisk { id: NodeId, life: u64 },
-    /// A snapshot is written down.
-    Saved { id: NodeId, life: u64 },
+    /// A process learns that a connection has opened or closed.
+    Learn { id: NodeId, incarnation: u64, peer: NodeId, generation: u64, is_open: bool },
+    /// The receiver's timeout for a silent connection expires.
+    Silent { direction: Direction, since: u64 },
+    /// The receiver's timeout for a stalled lane expires.
+    LaneTimeout { direction: Direction, generation: u64 },
+    /// A log write completes.
+    Synced { id: NodeId, incarnation: u64 },
+    /// A log checks whether its full disk has space again.
+    RetryFullDisk { id: NodeId, incarnation: u64 },
+    /// A snapshot write completes.
+    Saved { id: NodeId, incarnation: u64 },
     /// The disk serves a read of the log.
-    Fetch { id: NodeId, life: u64, read: Box<Read> },
+    Fetch { id: NodeId, incarnation: u64, read: Box<Read> },
     /// A decision in the background, or a read of the log, has ended.
-    Decided { id: NodeId, life: u64, event: Box<node::Event> },
-    /// A snapshot gets on, or does not.
-    Carry { from: NodeId, life: u64, to: NodeId },
-    /// A member's scrub does its next thing.
-    Scrub { id: NodeId, life: u64 },
+    Decided { id: NodeId, incarnation: u64, event: Box<node::Event> },
+    /// A snapshot transfer takes its next step.
+    Transfer { from: NodeId, incarnation: u64, to: NodeId },
+    /// A member's periodic check of its files takes its next step.
+    Scrub { id: NodeId, incarnation: u64 },
     /// A process is started.
-    Start { id: NodeId, life: u64 },
-    /// A process goes on after it stood still.
+    Start { id: NodeId, incarnation: u64 },
+    /// A paused process resumes.
     Resume { id: NodeId, since: u64 },
-    /// An orderly stop comes to its end.
-    Stop { id: NodeId, life: u64 },
-    /// A client does its next thing.
+    /// The grace period of a graceful stop ends.
+    Stop { id: NodeId, incarnation: u64 },
+    /// A client takes its next step.
     Client { client: usize, token: u64 },
-    /// A watcher looks what has come.
+    /// A watcher polls its mailbox.
     Watcher(usize),
-    /// A member's hub hands out what is new.
-    Dispatch { id: NodeId, life: u64 },
-    /// A lost member is to be replaced.
+    /// A member's watch hub dispatches the published changes.
+    Dispatch { id: NodeId, incarnation: u64 },
+    /// An operator tries to replace a lost member.
     Replace(NodeId),
-    /// Something goes wrong.
+    /// A random fault begins.
     Fault,
     /// A part of a longer fault is due.
-    Strike { epoch: u64, strike: Strike },
+    FaultStep { epoch: u64, fault_step: FaultStep },
     /// A fault is over.
-    Fade { epoch: u64, fading: FaultUndo },
+    EndFault { epoch: u64, undo: FaultUndo },
 }
 
 impl Action {
-    /// A number for each kind, for the digest.
+    /// Encodes the kind and the target of the action, for the digest.
     pub(super) fn kind(&self) -> u64 {
         match self {
             Action::Turn { id, .. } => 1 << 8 | id.0,
-            Action::Deliver(due) => 2 << 8 | due.way.1.0 << 1 | u64::from(due.lane == Lane::Bulk),
+            Action::Deliver(due) => 2 << 8 | due.direction.1.0 << 1 | u64::from(due.lane == Lane::Bulk),
             Action::Arrive { to, .. } => 3 << 8 | to.0,
             Action::Attempt(pair) => 4 << 8 | pair.1.0,
             Action::Learn { id, .. } => 5 << 8 | id.0,
-            Action::Silent { way, .. } => 6 << 8 | way.1.0,
-            Action::LaneTimeout { way, .. } => 22 << 8 | way.1.0,
+            Action::Silent { direction, .. } => 6 << 8 | direction.1.0,
+            Action::LaneTimeout { direction, .. } => 22 << 8 | direction.1.0,
             Action::Synced { id, .. } => 7 << 8 | id.0,
             Action::RetryFullDisk { id, .. } => 20 << 8 | id.0,
             Action::Start { id, .. } => 8 << 8 | id.0,
@@ -123,12 +122,12 @@ impl Action {
             Action::Dispatch { id, .. } => 18 << 8 | id.0,
             Action::Replace(id) => 19 << 8 | id.0,
             Action::Fault => 12 << 8,
-            Action::Strike { .. } => 13 << 8,
-            Action::Fade { .. } => 14 << 8,
+            Action::FaultStep { .. } => 13 << 8,
+            Action::EndFault { .. } => 14 << 8,
             Action::Saved { id, .. } => 15 << 8 | id.0,
             Action::Fetch { id, .. } => 40 << 8 | id.0,
             Action::Decided { id, .. } => 21 << 8 | id.0,
-            Action::Carry { to, .. } => 16 << 8 | to.0,
+            Action::Transfer { to, .. } => 16 << 8 | to.0,
             Action::Scrub { id, .. } => 20 << 8 | id.0,
         }
     }

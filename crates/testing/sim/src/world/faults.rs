@@ -6,21 +6,21 @@ use log::Operation;
 use node::Event;
 
 use super::World;
-use super::action::{Action, FaultUndo, Strike};
+use super::action::{Action, FaultStep, FaultUndo};
 use super::hosts::DOWNTIME;
 use crate::clock::{MILLISECOND, SECOND, VirtualClock};
 use crate::coverage::Situation;
 use crate::disk::Death;
-use crate::disk::corruption::Place;
+use crate::disk::corruption::Folder;
 use crate::drill::LeaderFault;
 use crate::fault::Fault;
 use crate::invariants::leases::{FASTEST_CLOCK, SLOWEST_CLOCK};
 use crate::sabotage::Sabotage;
 
 impl World {
-    /// Something goes wrong, and the next thing is planned.
+    /// Injects a random fault and schedules the next one.
     pub(super) fn fault(&mut self) {
-        if self.clients.mode().resting {
+        if self.clients.mode().stopped {
             return;
         }
         let (least, most) = self.plan.fault_gap;
@@ -29,7 +29,7 @@ impl World {
         let Some(fault) = self.scheduler.rng().pick(&self.plan.faults) else { return };
         let situation = self.situation();
         self.recorder.coverage().fault(fault, situation);
-        self.recorder.note("fault", || fault.name().into());
+        self.recorder.trace("fault", || fault.name().into());
         match fault {
             Fault::Delay | Fault::Jitter | Fault::SlowLink | Fault::SlowBulk | Fault::SlowControl => {
                 self.links.degrade(fault, &mut self.scheduler);
@@ -68,7 +68,7 @@ impl World {
             | Fault::Stop
             | Fault::LongAbsence => self.end_processes(fault),
             Fault::ShortPause | Fault::LongPause | Fault::PauseLeader | Fault::PauseAll | Fault::Sluggish => {
-                self.hold_up(fault);
+                self.inject_pause(fault);
             }
             Fault::SlowSync
             | Fault::SlowSyncLeader
@@ -76,16 +76,16 @@ impl World {
             | Fault::WriteError
             | Fault::SyncError
             | Fault::SnapshotError
-            | Fault::DiskFull => self.spoil_disk(fault),
+            | Fault::DiskFull => self.inject_disk_fault(fault),
             Fault::RotInLog
             | Fault::RotInSnapshot
             | Fault::LostWrite
             | Fault::MisdirectedWrite
             | Fault::ReadError
-            | Fault::LostSectors => self.harm_a_disk(fault),
+            | Fault::LostSectors => self.corrupt_disk(fault),
             Fault::BrokenTransfers => self.transfers.break_transfers(&mut self.scheduler),
             Fault::Drift | Fault::ClockJump | Fault::WallAhead | Fault::WallBack | Fault::ClockFreeze => {
-                self.spoil_clock(fault);
+                self.inject_clock_fault(fault);
             }
             Fault::StepAside => self.step_aside(),
             Fault::Corrupt => self.links.corrupt_next_message(&mut self.scheduler),
@@ -103,43 +103,49 @@ impl World {
             | Fault::Impatience
             | Fault::Silence
             | Fault::SlowWatchers
-            | Fault::SlowHubs => self.clients.change_mood(fault, &mut self.scheduler),
+            | Fault::SlowHubs => self.clients.inject_client_fault(fault, &mut self.scheduler),
         }
     }
 
-    pub(super) fn strike(&mut self, strike: Strike) {
-        match strike {
-            Strike::Kill(id) => {
+    pub(super) fn fault_step(&mut self, fault_step: FaultStep) {
+        match fault_step {
+            FaultStep::Kill(id) => {
                 let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
                 self.die(id, Death::Killed, away);
             }
-            Strike::Block(ways, nanoseconds) => self.links.block_for(ways, nanoseconds, &mut self.scheduler),
-            Strike::Stop(id) => self.hosts.stop(id, &mut self.scheduler),
+            FaultStep::Block(directions, nanoseconds) => {
+                self.links.block_for(directions, nanoseconds, &mut self.scheduler)
+            }
+            FaultStep::Stop(id) => self.hosts.stop(id, &mut self.scheduler),
         }
     }
 
-    pub(super) fn fade(&mut self, fading: FaultUndo) {
+    pub(super) fn end_fault(&mut self, undo: FaultUndo) {
         let now = self.scheduler.now();
-        match fading {
-            FaultUndo::Blocks(ways) => ways.into_iter().for_each(|way| self.links.unblock(way, &mut self.scheduler)),
-            FaultUndo::Conditions(ways) => self.links.restore_conditions(ways),
+        match undo {
+            FaultUndo::Blocks(directions) => {
+                directions.into_iter().for_each(|direction| self.links.unblock(direction, &mut self.scheduler))
+            }
+            FaultUndo::Conditions(directions) => self.links.restore_conditions(directions),
             FaultUndo::Sluggish(id) => self.hosts.host(id).sluggish = 0,
             FaultUndo::SlowSync(id) => self.hosts.host(id).slow_sync = 0,
-            FaultUndo::DiskFull(id) => self.hosts.empty_disk(id),
-            FaultUndo::Harm(id) => self.hosts.end_harm(id, &self.scheduler, &self.observer, &mut self.recorder),
+            FaultUndo::DiskFull(id) => self.hosts.free_disk_space(id),
+            FaultUndo::DiskCorruption(id) => {
+                self.hosts.end_disk_faults(id, &self.scheduler, &self.observer, &mut self.recorder)
+            }
             FaultUndo::Transfers => self.transfers.stop_breaking(),
             FaultUndo::StalledLinks => {
-                self.links.heal_stalled_links(&mut self.scheduler, &self.hosts, &mut self.recorder)
+                self.links.repair_stalled_links(&mut self.scheduler, &self.hosts, &mut self.recorder)
             }
             FaultUndo::Frozen(id) => self.hosts.host(id).clock.thaw(now),
             FaultUndo::ClientMode => self.clients.reset_mode(),
         }
     }
 
-    /// Nothing is wrong any more, and nothing that was begun goes on.
-    pub(super) fn heal(&mut self) {
+    /// Ends all faults and the clients' load, and restarts all processes that are down.
+    pub(super) fn end_faults(&mut self) {
         self.scheduler.cancel_faults();
-        self.transfers.heal();
+        self.transfers.end_faults();
         self.clients.stop_load();
         self.links.repair_all(&mut self.scheduler, &self.hosts, &mut self.recorder);
         let now = self.scheduler.now();
@@ -149,17 +155,17 @@ impl World {
             host.slow_sync = 0;
             host.stuck_sync = 0;
             host.killed_in_start = false;
-            // An error that was ordered and not met yet would be one more fault.
+            // An injected error that has not occurred yet would be one more fault.
             host.disk.fail_nothing();
             host.clock.thaw(now);
             host.clock.set_speed(now, VirtualClock::TRUE_SPEED);
             let paused = host.paused;
-            self.hosts.empty_disk(id);
+            self.hosts.free_disk_space(id);
             if let Some(since) = paused {
                 self.hosts.resume(id, since, &mut self.scheduler, &mut self.recorder);
             }
-            let life = self.hosts.host(id).life;
-            self.scheduler.after(SECOND, Action::Start { id, life });
+            let incarnation = self.hosts.host(id).incarnation;
+            self.scheduler.after(SECOND, Action::Start { id, incarnation });
         }
     }
 
@@ -179,31 +185,31 @@ impl World {
         let away = self.scheduler.fault_duration().min(DOWNTIME.1);
         match fault {
             Fault::Kill => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.die(id, Death::Killed, away);
             }
             Fault::KillLeader => {
-                let id = self.hosts.leader_or_anybody(&mut self.scheduler, &self.observer);
+                let id = self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer);
                 self.die(id, Death::Killed, away);
             }
             Fault::KillInWrite => {
-                let id = self.hosts.writer_or_anybody(&mut self.scheduler);
+                let id = self.hosts.writer_or_random_host(&mut self.scheduler);
                 self.die(id, Death::Killed, away);
             }
             Fault::PowerLoss => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.die(id, Death::PowerLost, away);
             }
             Fault::PowerLossLeader => {
-                let id = self.hosts.leader_or_anybody(&mut self.scheduler, &self.observer);
+                let id = self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer);
                 self.die(id, Death::PowerLost, away);
             }
             Fault::PowerLossInWrite => {
-                let id = self.hosts.writer_or_anybody(&mut self.scheduler);
+                let id = self.hosts.writer_or_random_host(&mut self.scheduler);
                 self.die(id, Death::PowerLost, away);
             }
             Fault::LongAbsence => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.die(id, Death::Killed, 5 * SECOND + away * 5);
             }
             Fault::KillAll | Fault::PowerLossAll => {
@@ -214,43 +220,43 @@ impl World {
                 }
             }
             Fault::CrashLoop => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 for count in 0..self.scheduler.rng().between(3, 8) {
-                    self.scheduler.after_fault(count * (DOWNTIME.1 + SECOND), Strike::Kill(id));
+                    self.scheduler.schedule_fault_step(count * (DOWNTIME.1 + SECOND), FaultStep::Kill(id));
                 }
             }
             Fault::KillInStart => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.hosts.host(id).killed_in_start = true;
                 self.die(id, Death::Killed, away);
             }
             Fault::RollingRestart => {
                 for (count, id) in (0..).zip(self.hosts.ids()) {
-                    self.scheduler.after_fault(count * (DOWNTIME.1 + 2 * SECOND), Strike::Stop(id));
+                    self.scheduler.schedule_fault_step(count * (DOWNTIME.1 + 2 * SECOND), FaultStep::Stop(id));
                 }
             }
             _ => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.hosts.stop(id, &mut self.scheduler);
             }
         }
     }
 
-    fn hold_up(&mut self, fault: Fault) {
+    fn inject_pause(&mut self, fault: Fault) {
         let timeout = self.plan.election_timeout();
         let long = timeout + self.scheduler.fault_duration();
         match fault {
             Fault::ShortPause => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 let short = self.scheduler.rng().magnitude(MILLISECOND, timeout);
                 self.hosts.pause(id, short, &mut self.scheduler, &mut self.recorder);
             }
             Fault::LongPause => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 self.hosts.pause(id, long, &mut self.scheduler, &mut self.recorder);
             }
             Fault::PauseLeader => {
-                let id = self.hosts.leader_or_anybody(&mut self.scheduler, &self.observer);
+                let id = self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer);
                 self.hosts.pause(id, long, &mut self.scheduler, &mut self.recorder);
             }
             Fault::PauseAll => self
@@ -259,34 +265,34 @@ impl World {
                 .into_iter()
                 .for_each(|id| self.hosts.pause(id, long, &mut self.scheduler, &mut self.recorder)),
             _ => {
-                let id = self.hosts.anybody(&mut self.scheduler);
+                let id = self.hosts.random_host(&mut self.scheduler);
                 let span = self.scheduler.fault_duration();
                 let late = self.scheduler.rng().magnitude(MILLISECOND, 100 * MILLISECOND);
                 self.hosts.host(id).sluggish = late;
-                self.scheduler.until(span, FaultUndo::Sluggish(id));
+                self.scheduler.end_fault_after(span, FaultUndo::Sluggish(id));
             }
         }
     }
 
-    fn spoil_disk(&mut self, fault: Fault) {
+    fn inject_disk_fault(&mut self, fault: Fault) {
         let id = if fault == Fault::SlowSyncLeader {
-            self.hosts.leader_or_anybody(&mut self.scheduler, &self.observer)
+            self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer)
         } else {
-            self.hosts.anybody(&mut self.scheduler)
+            self.hosts.random_host(&mut self.scheduler)
         };
         let span = self.scheduler.fault_duration();
         match fault {
             Fault::SlowSync | Fault::SlowSyncLeader => {
                 let slow = self.scheduler.rng().magnitude(5 * MILLISECOND, SECOND);
                 self.hosts.host(id).slow_sync = slow;
-                self.scheduler.until(span, FaultUndo::SlowSync(id));
+                self.scheduler.end_fault_after(span, FaultUndo::SlowSync(id));
             }
             Fault::StuckSync => {
                 let timeout = self.plan.election_timeout();
                 let stuck = self.scheduler.rng().between(timeout, 8 * SECOND);
                 self.hosts.host(id).stuck_sync = stuck;
             }
-            // A disk that fails a start is a start that is tried again: nothing to be learned from it.
+            // A start that fails on such an error is only retried, which tests nothing.
             Fault::WriteError | Fault::SyncError | Fault::SnapshotError if self.hosts[&id].process.is_none() => {}
             Fault::WriteError => self.hosts.host(id).disk.fail_next(Operation::Write, io::ErrorKind::Other),
             Fault::SyncError => self.hosts.host(id).disk.fail_next(Operation::Sync, io::ErrorKind::Other),
@@ -300,14 +306,14 @@ impl World {
                 let disk = &mut self.hosts.host(id).disk;
                 disk.set_room(Some(room));
                 self.hosts.host(id).disk_full = true;
-                self.scheduler.until(span, FaultUndo::DiskFull(id));
+                self.scheduler.end_fault_after(span, FaultUndo::DiskFull(id));
             }
         }
     }
 
-    fn spoil_clock(&mut self, fault: Fault) {
+    fn inject_clock_fault(&mut self, fault: Fault) {
         let now = self.scheduler.now();
-        let id = self.hosts.anybody(&mut self.scheduler);
+        let id = self.hosts.random_host(&mut self.scheduler);
         let racing = self.plan.sabotage == Some(Sabotage::RacingClocks);
         let shift = i64::try_from(self.scheduler.rng().magnitude(1, 3_600_000)).expect("an hour of milliseconds");
         match fault {
@@ -325,79 +331,84 @@ impl World {
             _ => {
                 let span = self.scheduler.fault_duration();
                 self.hosts.host(id).clock.freeze(now);
-                self.scheduler.until(span, FaultUndo::Frozen(id));
+                self.scheduler.end_fault_after(span, FaultUndo::Frozen(id));
             }
         }
     }
 
-    /// The one blow of a drill.
-    pub(super) fn strike_leader(&mut self, blow: LeaderFault) {
+    /// Injects the single fault of a drill.
+    pub(super) fn inject_leader_fault(&mut self, fault: LeaderFault) {
         let Some(leader) = self.hosts.leader(&self.observer) else { return };
-        self.recorder.coverage().count("blows to a leader");
-        self.recorder.note("drill", || format!("{leader}: {blow:?}"));
-        match blow {
+        self.recorder.coverage().count("leader faults of drills");
+        self.recorder.trace("drill", || format!("{leader}: {fault:?}"));
+        match fault {
             LeaderFault::Killed => self.die(leader, Death::Killed, SECOND),
             LeaderFault::Unpowered => self.die(leader, Death::PowerLost, SECOND),
             LeaderFault::Paused => self.hosts.pause(leader, SECOND, &mut self.scheduler, &mut self.recorder),
             LeaderFault::StepsAside => self.step_aside(),
             LeaderFault::Deposed => {
-                let ways =
-                    self.links.network().directions().into_iter().filter(|way| way.0 == leader || way.1 == leader);
-                self.links.block_for(ways.collect(), SECOND, &mut self.scheduler);
+                let directions = self
+                    .links
+                    .network()
+                    .directions()
+                    .into_iter()
+                    .filter(|direction| direction.0 == leader || direction.1 == leader);
+                self.links.block_for(directions.collect(), SECOND, &mut self.scheduler);
             }
         }
     }
 
     fn step_aside(&mut self) {
-        let id = self.hosts.leader_or_anybody(&mut self.scheduler, &self.observer);
+        let id = self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer);
         if self.hosts.host(id).post(Event::Resign) {
             self.hosts.wake(id, &mut self.scheduler);
         }
     }
 
-    /// Something happens to a disk behind its member's back.
-    fn harm_a_disk(&mut self, fault: Fault) {
-        let id = self.hosts.anybody(&mut self.scheduler);
-        if !self.hosts.may_be_harmed(id, &self.observer) {
+    /// Corrupts the disk of a random member, if the ensemble can survive that.
+    fn corrupt_disk(&mut self, fault: Fault) {
+        let id = self.hosts.random_host(&mut self.scheduler);
+        if !self.hosts.may_be_corrupted(id, &self.observer) {
             return;
         }
-        // The next start meets this error instead of the scrub. A later death would take the error back.
-        if fault == Fault::ReadError && self.hosts.host(id).chance.percent(70) {
+        // Kill the process so that its next start meets the error instead of the scrub. A later kill would clear the
+        // error.
+        if fault == Fault::ReadError && self.hosts.host(id).rng.percent(70) {
             self.die(id, Death::Killed, SECOND);
         }
         let now = self.scheduler.now();
         let host = self.hosts.host(id);
         let place = match fault {
-            Fault::RotInLog => Place::Log,
-            Fault::RotInSnapshot => Place::Snapshots,
-            _ if host.chance.percent(60) => Place::Log,
-            _ => Place::Snapshots,
+            Fault::RotInLog => Folder::Log,
+            Fault::RotInSnapshot => Folder::Snapshots,
+            _ if host.rng.percent(60) => Folder::Log,
+            _ => Folder::Snapshots,
         };
         let disk = &mut host.disk;
-        let chance = &mut host.chance;
+        let rng = &mut host.rng;
         let done = match fault {
-            Fault::RotInLog | Fault::RotInSnapshot => disk.rot(place, chance),
-            Fault::LostWrite => disk.misdirect_next(place, false, chance),
-            Fault::MisdirectedWrite => disk.misdirect_next(place, true, chance),
+            Fault::RotInLog | Fault::RotInSnapshot => disk.rot(place, rng),
+            Fault::LostWrite => disk.misdirect_next(place, false, rng),
+            Fault::MisdirectedWrite => disk.misdirect_next(place, true, rng),
             Fault::ReadError => {
                 disk.fail_next_read(place);
                 Some(format!("the next read of {place:?} fails"))
             }
-            _ => disk.lose_sectors(place, chance),
+            _ => disk.lose_sectors(place, rng),
         };
         let Some(done) = done else { return };
-        host.harmed = Some(now);
+        host.corrupted = Some(now);
         host.read_fails = fault == Fault::ReadError;
         let has_unreadable_file = fault == Fault::LostSectors && host.disk.has_unreadable_file();
-        self.recorder.coverage().count("disks harmed");
-        self.recorder.note_of(id, || format!("its disk is harmed: {done}"));
+        self.recorder.coverage().count("disks corrupted");
+        self.recorder.trace_member(id, || format!("its disk is harmed: {done}"));
         if has_unreadable_file {
-            // What a start makes of that shows only if there is one.
+            // Force a restart, to test recovery with an unreadable file.
             self.die(id, Death::Killed, SECOND);
         }
         if matches!(fault, Fault::LostWrite | Fault::MisdirectedWrite | Fault::ReadError | Fault::LostSectors) {
             let span = self.scheduler.fault_duration() + 5 * SECOND;
-            self.scheduler.until(span, FaultUndo::Harm(id));
+            self.scheduler.end_fault_after(span, FaultUndo::DiskCorruption(id));
         }
     }
 }

@@ -1,11 +1,20 @@
-//! A whole ensemble in one thread: real members, logs and states; simulated time, network, processes and clients.
+//! The main simulation: real members, logs and states, with simulated time, network, processes and clients.
 //!
-//! Everything that will happen stands in one queue, ordered by time and then by when it was put there. Taking the next
-//! thing out, doing it and checking what came of it is one step. Nothing else moves time.
+//! All future actions wait in one queue. A *step* runs the next action and checks its effects. Times are simulated
+//! nanoseconds since the start of the run.
 //!
-//! Parts: [`host`] (machines and processes), [`turns`] (what a member's turn brings about), [`links`] (connections and
-//! messages), [`snapshots`] (states as files), [`faults`] (what goes wrong), [`corruption`] (disks that do, and the scrub),
-//! [`clients`] (who asks and remembers), [`settle`] (what must come true once nothing goes wrong any more).
+//! [`World`] consists of parts that own their fields, and get the other parts as arguments:
+//!
+//! - [`scheduler`]: the clock, the queue of [`action`]s and the digest.
+//! - [`recorder`]: the coverage counters and the trace.
+//! - [`hosts`]: machines, disks and processes.
+//! - [`links`]: connections and messages.
+//! - [`transfers`]: snapshots that are being sent.
+//! - [`clients`]: requests, leases and their history.
+//! - [`watchers`]: watches and their checks.
+//!
+//! Only this file and four others can change all parts: [`turns`] runs the members, [`faults`] injects faults,
+//! [`operators`] changes the membership, and [`settle`] checks liveness after the faults.
 
 #![allow(clippy::too_many_arguments, reason = "a signature lists the other parts that the method reads or changes")]
 
@@ -46,14 +55,14 @@ use crate::registers::Registers;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
-/// What a simulation came to when nothing was violated.
+/// The result of a run without a violation.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What was covered.
+    /// Counts of the events, faults and checks.
     pub coverage: Coverage,
-    /// Depends on everything that happened: two runs of one seed end with the same.
+    /// A hash of all steps. Two runs of one seed have the same digest.
     pub digest: u64,
-    /// How long it took, in simulated nanoseconds.
+    /// The duration of the run, in simulated nanoseconds.
     pub simulated: u64,
 }
 
@@ -72,30 +81,30 @@ pub struct World {
 }
 
 impl World {
-    /// The world of a seed, before anything happened.
+    /// Builds the simulation of a seed, at time 0.
     #[must_use]
     pub fn new(seed: u64, settings: Settings, trace: Option<Trace>) -> World {
-        // What an earlier world on this thread looked at is not this one's.
+        // Discard the counts of an earlier run on this thread.
         let _ = take_check_counts();
-        let mut chance = Rng::new(seed);
-        let mut plan = Plan::draw(&mut chance, settings);
+        let mut rng = Rng::new(seed);
+        let mut plan = Plan::draw(&mut rng, settings);
         let hanging_reads = seed % 4 == 1 && plan.drill.is_none() && plan.sabotage.is_none();
         if hanging_reads {
-            plan.limits.log_memory_bytes = chance.magnitude(64, 1 << 10);
-            plan.limits.snapshot_log_bytes = chance.magnitude(2 << 10, 32 << 10);
+            plan.limits.log_memory_bytes = rng.magnitude(64, 1 << 10);
+            plan.limits.snapshot_log_bytes = rng.magnitude(2 << 10, 32 << 10);
         }
         let members: Vec<NodeId> = (1..=plan.members + plan.spares).map(NodeId).collect();
         let protocols: Vec<Arc<dyn Protocol>> = vec![Arc::new(Registers)];
-        let hosts = Hosts::new(&members, &plan, hanging_reads, &mut chance);
+        let hosts = Hosts::new(&members, &plan, hanging_reads, &mut rng);
         let initial: Vec<_> = hosts.iter().map(|(&id, host)| (id, host.options.initial_membership())).collect();
-        let mut network = Network::new(&members, plan.network, plan.limits.peer_queue_bytes as u64, chance.branch());
+        let mut network = Network::new(&members, plan.network, plan.limits.peer_queue_bytes as u64, rng.branch());
         if plan.sabotage == Some(Sabotage::LossyLanes) {
             network.sabotage_lanes();
         }
-        let clients = Clients::new(&plan, &mut chance);
-        let watchers = Watchers::new(&plan, &mut chance);
+        let clients = Clients::new(&plan, &mut rng);
+        let watchers = Watchers::new(&plan, &mut rng);
         let mut world = World {
-            scheduler: Scheduler::new(seed, chance, plan.fault_span),
+            scheduler: Scheduler::new(seed, rng, plan.fault_span),
             hosts,
             links: Links::new(network, protocols.clone()),
             transfers: Transfers::default(),
@@ -110,15 +119,14 @@ impl World {
         world
     }
 
-    /// Lets everything happen: faults and load, then the time in which all must become well, then the judgement over
-    /// all that clients remember.
+    /// Runs the fault phase, then the liveness checks, and then the checks of the clients' history.
     ///
     /// # Errors
-    /// The first invariant that does not hold.
+    /// The first violated invariant.
     pub fn run(&mut self) -> Result<Report, Violation> {
         self.run_until(self.plan.duration)?;
         self.settle()?;
-        self.judge()?;
+        self.check_history()?;
         self.finish_counting();
         Ok(Report {
             coverage: self.recorder.coverage().clone(),
@@ -127,13 +135,13 @@ impl World {
         })
     }
 
-    /// Lets everything happen up to a moment, and tells how many steps that were.
+    /// Runs until `end`, and returns the number of steps since the start.
     pub(crate) fn steps_until(&mut self, end: u64) -> Result<u64, Violation> {
         self.run_until(end)?;
         Ok(self.scheduler.steps())
     }
 
-    /// The present, in true nanoseconds since the beginning.
+    /// The simulated time, in nanoseconds since the start.
     #[must_use]
     pub fn now(&self) -> u64 {
         self.scheduler.now()
@@ -142,22 +150,22 @@ impl World {
     fn begin(&mut self) {
         for id in self.hosts.ids() {
             let at = self.scheduler.rng().below(20 * MILLISECOND);
-            self.scheduler.at(at, Action::Start { id, life: 0 });
+            self.scheduler.at(at, Action::Start { id, incarnation: 0 });
         }
         self.clients.start_clients(&mut self.scheduler);
         self.watchers.start_watchers(&mut self.scheduler, &self.clients);
         let first = SECOND + self.scheduler.rng().below(2 * SECOND);
         self.scheduler.at(first, Action::Fault);
         let plan = format!("{:?}", self.plan);
-        self.recorder.note("world", || plan);
+        self.recorder.trace("world", || plan);
     }
 
     fn run_until(&mut self, end: u64) -> Verdict {
         while let Some(action) = self.scheduler.pop_until(end)? {
             self.recorder.set_time(self.scheduler.now());
             self.act(action)?;
-            if let Some(Drill { blow, .. }) = self.plan.drill.filter(|drill| drill.step == self.scheduler.steps()) {
-                self.strike_leader(blow);
+            if let Some(Drill { fault, .. }) = self.plan.drill.filter(|drill| drill.step == self.scheduler.steps()) {
+                self.inject_leader_fault(fault);
             }
         }
         self.recorder.set_time(end);
@@ -175,41 +183,47 @@ impl World {
                 if self.links.attempt(pair, &mut self.scheduler, &mut self.hosts, &mut self.recorder)
                     == Attempted::VersionMismatch
                 {
-                    self.part_for_versions(pair);
+                    self.upgrade_old_program(pair);
                 }
             }
-            Action::Learn { id, life, peer, generation, stands } => self.links.learn(
+            Action::Learn { id, incarnation, peer, generation, is_open } => self.links.learn(
                 id,
-                life,
+                incarnation,
                 peer,
                 generation,
-                stands,
+                is_open,
                 &mut self.scheduler,
                 &mut self.hosts,
                 &mut self.recorder,
             ),
-            Action::Silent { way, since } => {
-                self.links.silent(way, since, &mut self.scheduler, &self.hosts, &mut self.recorder)
+            Action::Silent { direction, since } => {
+                self.links.silent(direction, since, &mut self.scheduler, &self.hosts, &mut self.recorder)
             }
-            Action::LaneTimeout { way, generation } => {
-                self.links.end_stalled_lane(way, generation, &mut self.scheduler, &self.hosts, &mut self.recorder)
+            Action::LaneTimeout { direction, generation } => {
+                self.links.end_stalled_lane(direction, generation, &mut self.scheduler, &self.hosts, &mut self.recorder)
             }
-            Action::Synced { id, life } => {
-                self.hosts.synced(id, life, &mut self.scheduler, &mut self.observer, &mut self.recorder)?
+            Action::Synced { id, incarnation } => {
+                self.hosts.synced(id, incarnation, &mut self.scheduler, &mut self.observer, &mut self.recorder)?
             }
-            Action::RetryFullDisk { id, life } => {
-                self.hosts.retry_full_disk(id, life, &mut self.scheduler, &mut self.observer, &mut self.recorder)?
+            Action::RetryFullDisk { id, incarnation } => self.hosts.retry_full_disk(
+                id,
+                incarnation,
+                &mut self.scheduler,
+                &mut self.observer,
+                &mut self.recorder,
+            )?,
+            Action::Saved { id, incarnation } => {
+                self.hosts.snapshot_saved(id, incarnation, &mut self.scheduler, &mut self.observer, &mut self.recorder)
             }
-            Action::Saved { id, life } => {
-                self.hosts.snapshot_saved(id, life, &mut self.scheduler, &mut self.observer, &mut self.recorder)
+            Action::Fetch { id, incarnation, read } => {
+                self.hosts.fetch(id, incarnation, read, &mut self.scheduler, &mut self.recorder, &self.plan)?
             }
-            Action::Fetch { id, life, read } => {
-                self.hosts.fetch(id, life, read, &mut self.scheduler, &mut self.recorder, &self.plan)?
+            Action::Decided { id, incarnation, event } => {
+                self.hosts.job_done(id, incarnation, *event, &mut self.scheduler)
             }
-            Action::Decided { id, life, event } => self.hosts.job_done(id, life, *event, &mut self.scheduler),
-            Action::Carry { from, life, to } => self.transfers.carry(
+            Action::Transfer { from, incarnation, to } => self.transfers.advance(
                 from,
-                life,
+                incarnation,
                 to,
                 &mut self.scheduler,
                 &mut self.hosts,
@@ -217,12 +231,17 @@ impl World {
                 &mut self.observer,
                 &mut self.recorder,
             )?,
-            Action::Scrub { id, life } => {
-                self.hosts.scrub(id, life, &mut self.scheduler, &self.observer, &mut self.recorder, &self.plan)?
-            }
-            Action::Start { id, life } => self.start(id, life)?,
+            Action::Scrub { id, incarnation } => self.hosts.scrub(
+                id,
+                incarnation,
+                &mut self.scheduler,
+                &self.observer,
+                &mut self.recorder,
+                &self.plan,
+            )?,
+            Action::Start { id, incarnation } => self.start(id, incarnation)?,
             Action::Resume { id, since } => self.hosts.resume(id, since, &mut self.scheduler, &mut self.recorder),
-            Action::Stop { id, life } => self.hosts.finish_stop(id, life, &mut self.scheduler),
+            Action::Stop { id, incarnation } => self.hosts.finish_stop(id, incarnation, &mut self.scheduler),
             Action::Client { client, token } => {
                 self.clients.client(client, token, &mut self.scheduler, &mut self.hosts, &mut self.recorder)?
             }
@@ -234,12 +253,12 @@ impl World {
                 &self.observer,
                 &mut self.recorder,
             )?,
-            Action::Dispatch { id, life } => self.hosts.dispatch(id, life),
+            Action::Dispatch { id, incarnation } => self.hosts.dispatch(id, incarnation),
             Action::Replace(id) => self.replace(id),
             Action::Fault => self.fault(),
-            Action::Strike { epoch, strike } if epoch == self.scheduler.epoch() => self.strike(strike),
-            Action::Fade { epoch, fading } if epoch == self.scheduler.epoch() => self.fade(fading),
-            Action::Strike { .. } | Action::Fade { .. } => {}
+            Action::FaultStep { epoch, fault_step } if epoch == self.scheduler.epoch() => self.fault_step(fault_step),
+            Action::EndFault { epoch, undo } if epoch == self.scheduler.epoch() => self.end_fault(undo),
+            Action::FaultStep { .. } | Action::EndFault { .. } => {}
         }
         Ok(())
     }

@@ -5,21 +5,21 @@ use node::{NodeId, PeerMessage};
 use crate::clock::SECOND;
 use crate::coverage::Coverage;
 
-/// The kinds of messages between members, as they are counted.
+/// The names of the counters for the kinds of peer message.
 const MESSAGES: [&str; 10] = [
     "consensus messages",
-    "questions to leaders",
-    "answers of leaders",
-    "signs of life passed on",
+    "requests to leaders",
+    "replies of leaders",
+    "keepalives forwarded",
     "pings and their answers",
     "hashes compared",
     "states asked for",
-    "full disks told of",
-    "logs told to be on all disks",
+    "reports of disk space",
+    "reports of entries on all disks",
     "deltas announced, and their answers",
 ];
 
-/// Where the lines of a trace go.
+/// A callback that receives each line of the trace.
 pub type Trace = Box<dyn FnMut(&str)>;
 
 pub(super) struct Recorder {
@@ -57,18 +57,18 @@ impl Recorder {
         }
     }
 
-    pub(super) fn note_client(&mut self, client: usize, what: impl FnOnce() -> String) {
+    pub(super) fn trace_client(&mut self, client: usize, text: impl FnOnce() -> String) {
         if self.is_traced() {
-            self.note(&format!("c{client}"), what);
+            self.trace(&format!("c{client}"), text);
         }
     }
 
-    /// Writes a line of the trace, if anybody reads it.
-    pub(super) fn note(&mut self, who: &str, what: impl FnOnce() -> String) {
+    /// Writes a line of the trace, if tracing is on.
+    pub(super) fn trace(&mut self, subject: &str, text: impl FnOnce() -> String) {
         if let Some(trace) = &mut self.trace {
             let seconds = self.now / SECOND;
             let rest = self.now % SECOND / 1000;
-            trace(&format!("[{seconds:>5}.{rest:06}] {who:<8} {}", what()));
+            trace(&format!("[{seconds:>5}.{rest:06}] {subject:<8} {}", text()));
         }
     }
 
@@ -76,9 +76,9 @@ impl Recorder {
         self.trace.is_some()
     }
 
-    pub(super) fn note_of(&mut self, id: NodeId, what: impl FnOnce() -> String) {
+    pub(super) fn trace_member(&mut self, id: NodeId, text: impl FnOnce() -> String) {
         if self.is_traced() {
-            self.note(&id.to_string(), what);
+            self.trace(&id.to_string(), text);
         }
     }
 

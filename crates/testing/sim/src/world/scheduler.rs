@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use super::action::{Action, FaultUndo, Strike};
+use super::action::{Action, FaultStep, FaultUndo};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::invariants::{Invariant, Verdict, Violation, ensure};
 use crate::rng::{Rng, mix};
 
-/// More than any world does in a second.
+/// More steps than this in one simulated second count as a livelock.
 const STEPS_IN_A_SECOND: u64 = 1_000_000;
 
 /// The clock, the pending actions, and the random generator for choices that belong to no host or client.
@@ -94,24 +94,24 @@ impl Scheduler {
         Ok(Some(action))
     }
 
-    pub(super) fn after_fault(&mut self, wait: u64, strike: Strike) {
+    pub(super) fn schedule_fault_step(&mut self, wait: u64, fault_step: FaultStep) {
         let epoch = self.epoch;
-        self.after(wait, Action::Strike { epoch, strike });
+        self.after(wait, Action::FaultStep { epoch, fault_step });
     }
 
-    pub(super) fn until(&mut self, wait: u64, fading: FaultUndo) {
+    pub(super) fn end_fault_after(&mut self, wait: u64, undo: FaultUndo) {
         let epoch = self.epoch;
-        self.after(wait, Action::Fade { epoch, fading });
+        self.after(wait, Action::EndFault { epoch, undo });
     }
 
-    /// A world that goes in circles would never end.
+    /// Counts a step, and detects a livelock.
     fn count_step(&mut self) -> Verdict {
         self.steps += 1;
         if self.now / SECOND != self.second.0 {
             self.second = (self.now / SECOND, 0);
         }
         self.second.1 += 1;
-        ensure(self.second.1 <= STEPS_IN_A_SECOND, Invariant::TimeGoesOn, || {
+        ensure(self.second.1 <= STEPS_IN_A_SECOND, Invariant::SimulatedTimeAdvances, || {
             format!("{} steps within one simulated second", self.second.1)
         })
     }

@@ -1,5 +1,5 @@
-//! States as files: written down by the member's own code, carried from one member to another, kept if they are whole.
-//! A way that breaks goes on where it ended: what decides that is the shell's own.
+//! Snapshot transfers between members. A snapshot is sent in pieces, and the receiver keeps it only if it is intact. A
+//! broken transfer resumes at its last offset. The real code of `node` decides on resumption and retries.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,39 +17,40 @@ use crate::clock::{MICROSECOND, MILLISECOND, SECOND};
 use crate::invariants::{Observer, Verdict, Violation};
 use crate::network::{Direction, pair};
 
-/// A snapshot is carried in pieces of this many bytes.
+/// The size of one piece of a snapshot.
 const PIECE_BYTES: usize = 4096;
 
-/// After a failure the next attempt is made after so long, in nanoseconds: as the shell does.
+/// The delay before a retry, in nanoseconds, as in `node`.
 const PAUSE: u64 = SECOND;
 
-/// The longest time that a piece takes in a healed world, in nanoseconds. The limit for convergence has no room for a slow transfer.
-const HEALED_PACE: u64 = MILLISECOND;
+/// The longest time for a piece after the fault phase, in nanoseconds. The time limit for convergence allows no slow
+/// transfer.
+const PACE_AFTER_FAULTS: u64 = MILLISECOND;
 
 type File = SnapshotFile<MemoryFile>;
 
-/// All snapshots on their way.
+/// The transfers in progress, at most one in each direction.
 #[derive(Default)]
 pub(super) struct Transfers {
-    /// Their connections break again and again.
+    /// A fault is active that often breaks transfers and corrupts pieces.
     breaking: bool,
-    /// Their connections are fast and never break by chance.
-    healed: bool,
+    /// The fault phase is over, so transfers are fast and never break at random.
+    faults_ended: bool,
     under_way: BTreeMap<Direction, Sending>,
 }
 
 impl Transfers {
     /// Ends the faults of all transfers, present and future.
-    pub(super) fn heal(&mut self) {
+    pub(super) fn end_faults(&mut self) {
         self.breaking = false;
-        self.healed = true;
+        self.faults_ended = true;
     }
 }
 
-/// One of them, as its sender knows it.
+/// The sender's state of one transfer.
 struct Sending {
-    life: u64,
-    /// It stays the same, whatever newer ones are written meanwhile.
+    incarnation: u64,
+    /// The transfer keeps this file, even if the sender writes newer snapshots.
     file: Option<File>,
     stage: Stage,
     /// How long a piece takes, in nanoseconds.
@@ -60,41 +61,43 @@ struct Sending {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Dialling,
-    Carrying { at: u64, to_life: u64 },
+    Streaming { at: u64, receiver_incarnation: u64 },
     GivenUp,
 }
 
-/// What came of a moment.
-enum Carried {
-    On,
-    Across,
+/// The result of one step of a transfer.
+enum Progress {
+    Continues,
+    Complete,
     Broke(u64, String),
 }
 
 impl Transfers {
-    /// A member sends its newest snapshot to a peer. One that is under way to it already will be reported.
+    /// Starts to send the newest snapshot. If a transfer to this peer is in progress, the member gets that result
+    /// instead.
     pub(super) fn send_snapshot(&mut self, from: NodeId, to: NodeId, scheduler: &mut Scheduler, hosts: &mut Hosts) {
         let host = hosts.host(from);
-        let life = host.life;
-        if self.under_way.get(&(from, to)).is_some_and(|sending| sending.life == life) {
+        let incarnation = host.incarnation;
+        if self.under_way.get(&(from, to)).is_some_and(|sending| sending.incarnation == incarnation) {
             return;
         }
         let file = host.disk.newest_snapshot().ok().flatten();
-        let pace = host.chance.magnitude(100 * MICROSECOND, 40 * MILLISECOND);
+        let pace = host.rng.magnitude(100 * MICROSECOND, 40 * MILLISECOND);
         let stage = if file.is_some() { Stage::Dialling } else { Stage::GivenUp };
         let wait = if file.is_some() { pace } else { PAUSE };
         if let Some(file) = &file {
-            hosts.tell_of_transfer(from, to, true, SnapshotTransferStep::Began { total: file.length }, scheduler);
+            hosts.report_transfer(from, to, true, SnapshotTransferStep::Began { total: file.length }, scheduler);
         }
-        self.under_way.insert((from, to), Sending { life, file, stage, pace, attempts: TransferAttempts::default() });
-        scheduler.after(wait, Action::Carry { from, life, to });
+        self.under_way
+            .insert((from, to), Sending { incarnation, file, stage, pace, attempts: TransferAttempts::default() });
+        scheduler.after(wait, Action::Transfer { from, incarnation, to });
     }
 
-    /// A snapshot's way goes on: it is dialled, or a piece is carried, or it was given up.
-    pub(super) fn carry(
+    /// Runs one step of a transfer: connects, sends a piece, or reports the final failure.
+    pub(super) fn advance(
         &mut self,
         from: NodeId,
-        life: u64,
+        incarnation: u64,
         to: NodeId,
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
@@ -103,16 +106,16 @@ impl Transfers {
         recorder: &mut Recorder,
     ) -> Verdict {
         let Some(mut sending) = self.under_way.remove(&(from, to)) else { return Ok(()) };
-        if sending.life != life {
+        if sending.incarnation != incarnation {
             self.under_way.insert((from, to), sending);
             return Ok(());
         }
-        if hosts[&from].life != life || hosts[&from].process.is_none() {
+        if hosts[&from].incarnation != incarnation || hosts[&from].process.is_none() {
             return Ok(());
         }
         if hosts[&from].paused.is_some() {
             self.under_way.insert((from, to), sending);
-            scheduler.after(PAUSE, Action::Carry { from, life, to });
+            scheduler.after(PAUSE, Action::Transfer { from, incarnation, to });
             return Ok(());
         }
         let file = match sending.file.take() {
@@ -123,32 +126,32 @@ impl Transfers {
                 return Ok(());
             }
         };
-        let wait = match self.carry_on(from, to, &file, &mut sending, scheduler, hosts, links, observer, recorder)? {
-            Carried::On if self.healed => sending.pace.min(HEALED_PACE),
-            Carried::On => sending.pace,
-            Carried::Across => {
-                hosts.tell_of_transfer(from, to, true, SnapshotTransferStep::Done, scheduler);
+        let wait = match self.try_step(from, to, &file, &mut sending, scheduler, hosts, links, observer, recorder)? {
+            Progress::Continues if self.faults_ended => sending.pace.min(PACE_AFTER_FAULTS),
+            Progress::Continues => sending.pace,
+            Progress::Complete => {
+                hosts.report_transfer(from, to, true, SnapshotTransferStep::Done, scheduler);
                 hosts.snapshot_sent(from, to, file.meta.last, true, scheduler, recorder);
                 return Ok(());
             }
-            Carried::Broke(at, why) => {
+            Progress::Broke(at, why) => {
                 recorder.coverage().count("snapshots whose connection broke");
                 sending.stage = if sending.attempts.broke(at) { Stage::Dialling } else { Stage::GivenUp };
                 let step = match sending.stage {
                     Stage::GivenUp => SnapshotTransferStep::Failed { why },
                     _ => SnapshotTransferStep::Broke { at, why },
                 };
-                hosts.tell_of_transfer(from, to, true, step, scheduler);
+                hosts.report_transfer(from, to, true, step, scheduler);
                 PAUSE
             }
         };
         sending.file = Some(file);
         self.under_way.insert((from, to), sending);
-        scheduler.after(wait, Action::Carry { from, life, to });
+        scheduler.after(wait, Action::Transfer { from, incarnation, to });
         Ok(())
     }
 
-    fn carry_on(
+    fn try_step(
         &mut self,
         from: NodeId,
         to: NodeId,
@@ -159,41 +162,41 @@ impl Transfers {
         links: &Links,
         observer: &mut Observer,
         recorder: &mut Recorder,
-    ) -> Result<Carried, Violation> {
+    ) -> Result<Progress, Violation> {
         let reachable = links.network().generation_of(pair(from, to)).is_some()
-            && [(from, to), (to, from)].into_iter().all(|way| links.network().blocked_since(way).is_none())
+            && [(from, to), (to, from)].into_iter().all(|direction| links.network().blocked_since(direction).is_none())
             && hosts[&to].paused.is_none();
-        let breaks = !self.healed && scheduler.rng().per_mille(if self.breaking { 300 } else { 10 });
+        let breaks = !self.faults_ended && scheduler.rng().per_mille(if self.breaking { 300 } else { 10 });
         let at = match sending.stage {
-            Stage::Carrying { at, to_life } if hosts[&to].life == to_life => at,
-            Stage::Carrying { at, .. } => return Ok(Carried::Broke(at, "the receiver is gone".into())),
+            Stage::Streaming { at, receiver_incarnation } if hosts[&to].incarnation == receiver_incarnation => at,
+            Stage::Streaming { at, .. } => return Ok(Progress::Broke(at, "the receiver is gone".into())),
             Stage::Dialling | Stage::GivenUp => {
-                let busy = self.under_way.iter().any(|(way, other)| {
-                    way.1 == to && matches!(other.stage, Stage::Carrying { to_life, .. } if to_life == hosts[&to].life)
+                let busy = self.under_way.iter().any(|(direction, other)| {
+                    direction.1 == to && matches!(other.stage, Stage::Streaming { receiver_incarnation, .. } if receiver_incarnation == hosts[&to].incarnation)
                 });
                 if !reachable || breaks || busy || hosts[&to].process.is_none() {
-                    return Ok(Carried::Broke(0, "no connection".into()));
+                    return Ok(Progress::Broke(0, "no connection".into()));
                 }
-                return Ok(Self::announced(from, to, file, sending, scheduler, hosts, recorder));
+                return Ok(Self::prepare_receiver(from, to, file, sending, scheduler, hosts, recorder));
             }
         };
         if !reachable || breaks {
             let step = SnapshotTransferStep::Broke { at, why: "reset".into() };
-            hosts.tell_of_transfer(to, from, false, step, scheduler);
-            return Ok(Carried::Broke(at, "reset".into()));
+            hosts.report_transfer(to, from, false, step, scheduler);
+            return Ok(Progress::Broke(at, "reset".into()));
         }
-        match self.carry_piece(from, to, file, at, scheduler, hosts, recorder) {
+        match self.send_piece(from, to, file, at, scheduler, hosts, recorder) {
             Ok(Some(next)) => {
-                sending.stage = Stage::Carrying { at: next, to_life: hosts[&to].life };
-                Ok(Carried::On)
+                sending.stage = Stage::Streaming { at: next, receiver_incarnation: hosts[&to].incarnation };
+                Ok(Progress::Continues)
             }
             Ok(None) => self.arrived(from, to, file, scheduler, hosts, observer, recorder),
-            Err(problem) => Ok(Carried::Broke(at, problem.to_string())),
+            Err(problem) => Ok(Progress::Broke(at, problem.to_string())),
         }
     }
 
-    /// The receiver says from where on it needs the file.
-    fn announced(
+    /// Prepares the receiver, which chooses the offset at which the transfer starts or resumes.
+    fn prepare_receiver(
         from: NodeId,
         to: NodeId,
         file: &File,
@@ -201,9 +204,9 @@ impl Transfers {
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
         recorder: &mut Recorder,
-    ) -> Carried {
+    ) -> Progress {
         let host = hosts.host(to);
-        let Some(process) = &mut host.process else { return Carried::Broke(0, "no connection".into()) };
+        let Some(process) = &mut host.process else { return Progress::Broke(0, "no connection".into()) };
         let known = process.partial.take().and_then(|partial| partial.of(file.length, file.mark));
         let partial = match known {
             Some(mut partial) => {
@@ -212,22 +215,22 @@ impl Transfers {
             }
             None => match host.disk.snapshots().and_then(Snapshots::begin_receiving) {
                 Ok(target) => PartialSnapshot::new(file.length, file.mark, target),
-                Err(problem) => return Carried::Broke(0, problem.to_string()),
+                Err(problem) => return Progress::Broke(0, problem.to_string()),
             },
         };
         let at = partial.at();
         process.partial = Some(partial);
-        sending.stage = Stage::Carrying { at, to_life: host.life };
+        sending.stage = Stage::Streaming { at, receiver_incarnation: host.incarnation };
         recorder.coverage().count_if(at > 0, "snapshots resumed");
         let total = file.length;
         let step =
             if at == 0 { SnapshotTransferStep::Began { total } } else { SnapshotTransferStep::Resumed { at, total } };
-        hosts.tell_of_transfer(to, from, false, step, scheduler);
-        Carried::On
+        hosts.report_transfer(to, from, false, step, scheduler);
+        Progress::Continues
     }
 
-    /// A piece is read, carried, and written down. Gives where the next one begins; `None` if there is none.
-    fn carry_piece(
+    /// Copies one piece to the receiver's disk. Returns the next offset, or `None` at the end of the file.
+    fn send_piece(
         &mut self,
         from: NodeId,
         to: NodeId,
@@ -241,7 +244,7 @@ impl Transfers {
         if piece.is_empty() {
             return Ok(None);
         }
-        // No checksum but the file's own looks after what is carried here.
+        // Only the file's own checksum protects the pieces here.
         if self.breaking && scheduler.rng().percent(3) {
             let position = scheduler.rng().position(piece.len());
             piece[position] ^= 1 << scheduler.rng().below(8);
@@ -257,7 +260,7 @@ impl Transfers {
         Ok(Some(partial.at()))
     }
 
-    /// Everything is across: the receiver checks it and keeps it, or not.
+    /// Lets the receiver verify the complete snapshot, and keep or reject it.
     fn arrived(
         &mut self,
         from: NodeId,
@@ -267,10 +270,10 @@ impl Transfers {
         hosts: &mut Hosts,
         observer: &mut Observer,
         recorder: &mut Recorder,
-    ) -> Result<Carried, Violation> {
+    ) -> Result<Progress, Violation> {
         let host = hosts.host(to);
         let partial = host.process.as_mut().and_then(|process| process.partial.take());
-        let Some(partial) = partial else { return Ok(Carried::Broke(file.length, "not kept".into())) };
+        let Some(partial) = partial else { return Ok(Progress::Broke(file.length, "not kept".into())) };
         let length = partial.length();
         let kept = host.disk.snapshots().and_then(|own| own.finish_receiving(partial.into_file(), length));
         let (meta, state) = match kept {
@@ -278,30 +281,30 @@ impl Transfers {
             Err(problem) => {
                 recorder.coverage().count("snapshots refused when they were across");
                 let why = problem.to_string();
-                hosts.tell_of_transfer(to, from, false, SnapshotTransferStep::Failed { why: why.clone() }, scheduler);
-                return Ok(Carried::Broke(file.length, why));
+                hosts.report_transfer(to, from, false, SnapshotTransferStep::Failed { why: why.clone() }, scheduler);
+                return Ok(Progress::Broke(file.length, why));
             }
         };
         recorder.coverage().count("snapshots received");
-        hosts.host(to).unsaved = false;
+        hosts.host(to).lacks_snapshot = false;
         let last = meta.last;
-        recorder.note_of(to, || format!("received the snapshot of entry {last} from {from}"));
+        recorder.trace_member(to, || format!("received the snapshot of entry {last} from {from}"));
         observer.received(to, last, state.hash())?;
-        hosts.tell_of_transfer(to, from, false, SnapshotTransferStep::Done, scheduler);
+        hosts.report_transfer(to, from, false, SnapshotTransferStep::Done, scheduler);
         hosts.host(to).post(Event::SnapshotReceived { meta, state: Box::new(state) });
         hosts.wake(to, scheduler);
-        // The word that it was kept may be lost: then it is sent again.
+        // The acknowledgement may be lost. The sender then sends the snapshot again.
         if self.breaking && scheduler.rng().percent(10) {
-            return Ok(Carried::Broke(file.length, "reset".into()));
+            return Ok(Progress::Broke(file.length, "reset".into()));
         }
-        Ok(Carried::Across)
+        Ok(Progress::Complete)
     }
 
-    /// The connections that snapshots travel on break again and again, for a while.
+    /// Makes transfers fail often, for a random time.
     pub(super) fn break_transfers(&mut self, scheduler: &mut Scheduler) {
         self.breaking = true;
         let span = scheduler.fault_duration() + 5 * SECOND;
-        scheduler.until(span, FaultUndo::Transfers);
+        scheduler.end_fault_after(span, FaultUndo::Transfers);
     }
 
     /// Ends the fault of `break_transfers`.

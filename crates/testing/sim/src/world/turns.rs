@@ -1,5 +1,7 @@
-//! A member's turn: everything that waits goes in, everything that is owed is carried out, in the order that the
-//! member's own shell keeps.
+//! The start, the turns and the end of a member's process.
+//!
+//! A *turn* is one iteration of the event loop: the member takes all queued events, and returns effects. The effects
+//! are checked and then executed in the same order as in the real `node` crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +19,8 @@ use crate::invariants::{Invariant, Verdict, must, published};
 use crate::network::{Pair, pair};
 use crate::sabotage::Sabotage;
 
-/// The whole log of a member is looked through in one of so many turns.
-const TURNS_PER_LOOK: u64 = 128;
+/// The number of turns between two full consistency checks of a member's Raft state.
+const TURNS_PER_CHECK: u64 = 128;
 
 impl World {
     pub(super) fn turn(&mut self, id: NodeId, token: u64) -> Verdict {
@@ -53,18 +55,19 @@ impl World {
         if process.member.refused_for_space() > refused {
             self.clients.record_refusal(at);
         }
-        if process.turns.is_multiple_of(TURNS_PER_LOOK) {
+        if process.turns.is_multiple_of(TURNS_PER_CHECK) {
             process.member.raft().check();
         }
         check_memory(process.member.raft(), &host.options.limits);
         let log_failed = process.log_failed || process.read_failed;
-        let deeds = self.observer.turned(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
+        let entry_effects =
+            self.observer.check_turn(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
         self.recorder.count_turn();
-        self.hosts.look_whether_whole(id, &self.scheduler, &self.observer, &mut self.recorder);
-        self.clients.note_deeds(deeds, &mut self.recorder)?;
+        self.hosts.update_repair_state(id, &self.scheduler, &self.observer, &mut self.recorder);
+        self.clients.record_entry_effects(entry_effects, &mut self.recorder)?;
         if let Some(why) = &effects.fatal {
             let damaged = self.hosts.host(id).damaged.is_some();
-            published::members_stop_only_with_a_reason(id, why, log_failed || damaged)?;
+            published::healthy_members_never_stop(id, why, log_failed || damaged)?;
             self.hosts.noticed(id, &self.scheduler, &mut self.recorder);
         }
         let fatal = effects.fatal.is_some();
@@ -73,7 +76,7 @@ impl World {
         if let Some(why) = retired {
             return self.retire(id, &why);
         }
-        if stops || fatal || self.hosts.spare_others(id, &self.observer) {
+        if stops || fatal || self.hosts.would_spread_damage(id, &self.observer) {
             let death = if stops { Death::Stopped } else { Death::Killed };
             let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
             self.die(id, death, away);
@@ -86,18 +89,18 @@ impl World {
     fn carry_out(&mut self, id: NodeId, effects: MemberEffects) -> Verdict {
         for entry in effects.diary {
             assert!(entry.kind != DiaryKind::Protocol, "the registers never panic: {}", entry.text);
-            self.recorder.note_of(id, || entry.text);
+            self.recorder.trace_member(id, || entry.text);
         }
         for job in effects.jobs {
             self.recorder.coverage().count("decisions in the background");
             let takes = self.scheduler.rng().magnitude(MILLISECOND / 10, 20 * MILLISECOND);
-            let life = self.hosts.host(id).life;
-            self.scheduler.after(takes, Action::Decided { id, life, event: Box::new(job.run()) });
+            let incarnation = self.hosts.host(id).incarnation;
+            self.scheduler.after(takes, Action::Decided { id, incarnation, event: Box::new(job.run()) });
         }
         effects.fetch.into_iter().for_each(|fetch| self.hosts.begin_fetch(id, fetch, &mut self.scheduler, &self.plan));
         let early = self.clients.replied_early(id, &effects.write, &self.hosts);
         if let Some(peers) = &effects.peers {
-            self.number_machines(id, peers);
+            self.create_missing_hosts(id, peers);
         }
         for (to, message) in effects.send {
             self.recorder.count_message(&message);
@@ -115,8 +118,8 @@ impl World {
             self.hosts.dispatch_soon(id, self.clients.mode().slow_hubs, &mut self.scheduler);
             self.hosts.written_over(id, &self.observer, &mut self.recorder);
         }
-        if let Some(order) = effects.save_snapshot {
-            self.hosts.save_snapshot(id, order, &mut self.scheduler);
+        if let Some(request) = effects.save_snapshot {
+            self.hosts.save_snapshot(id, request, &mut self.scheduler);
         }
         if let Some(peers) = effects.peers {
             self.links.follow_peers(id, peers, &mut self.scheduler, &mut self.hosts, &mut self.recorder);
@@ -151,53 +154,53 @@ impl World {
         Ok(())
     }
 
-    /// A process is started on what its machine's disk holds.
-    pub(super) fn start(&mut self, id: NodeId, life: u64) -> Verdict {
+    /// Recovers a host's disk and starts a process on it.
+    pub(super) fn start(&mut self, id: NodeId, incarnation: u64) -> Verdict {
         let now = self.scheduler.now();
         let host = self.hosts.host(id);
-        if host.life != life || host.process.is_some() || !host.present {
+        if host.incarnation != incarnation || host.process.is_some() || !host.present {
             return Ok(());
         }
         host.clock.restart(now);
         let killed = std::mem::take(&mut host.killed_in_start);
         if killed {
-            host.disk.interrupt_start_after(host.chance.below(12));
+            host.disk.interrupt_start_after(host.rng.below(12));
         }
-        let salt = u32::try_from(host.chance.below(1 << 32)).expect("below 2^32");
+        let salt = u32::try_from(host.rng.below(1 << 32)).expect("below 2^32");
         let recovered = host.disk.recover(&host.options, &self.protocols, salt);
-        let harmed = host.harmed.is_some();
+        let corrupted = host.corrupted.is_some();
         if killed {
-            host.unsettled |= harmed;
-            let death = if host.chance.percent(50) { Death::Killed } else { Death::PowerLost };
-            host.disk.die(death, &mut host.chance);
-            host.life += 1;
-            let life = host.life;
-            let wait = host.chance.below(SECOND);
+            host.start_interrupted |= corrupted;
+            let death = if host.rng.percent(50) { Death::Killed } else { Death::PowerLost };
+            host.disk.die(death, &mut host.rng);
+            host.incarnation += 1;
+            let incarnation = host.incarnation;
+            let wait = host.rng.below(SECOND);
             self.recorder.coverage().count("starts killed");
-            self.recorder.note_of(id, || format!("killed while starting ({death:?})"));
-            self.scheduler.after(wait, Action::Start { id, life });
+            self.recorder.trace_member(id, || format!("killed while starting ({death:?})"));
+            self.scheduler.after(wait, Action::Start { id, incarnation });
             return Ok(());
         }
         if recovered.is_err() && host.disk_full {
             self.recorder.coverage().count("starts on a full disk");
-            self.scheduler.after(SECOND, Action::Start { id, life });
+            self.scheduler.after(SECOND, Action::Start { id, incarnation });
             return Ok(());
         }
         if let Err(why) = &recovered
-            && harmed
+            && corrupted
         {
-            self.scheduler.after(SECOND, Action::Start { id, life });
+            self.scheduler.after(SECOND, Action::Start { id, incarnation });
             return self.hosts.start_refused(id, why, &mut self.recorder);
         }
-        let recovered = must(recovered, Invariant::MembersStartAgain, || id.to_string())?;
-        host.unsettled = false;
-        host.unsaved = false;
-        let doubtful = host.disk.take_unacknowledged();
+        let recovered = must(recovered, Invariant::MembersCanRestart, || id.to_string())?;
+        host.start_interrupted = false;
+        host.lacks_snapshot = false;
+        let unacknowledged = host.disk.take_unacknowledged();
         let Found { restored, consensus: found, state, findings } = recovered;
-        let seed = host.chance.next();
-        // While the ensemble is of the first level, its members run programs of any version.
+        let seed = host.rng.next();
+        // While the ensemble is at the first feature level, its members run programs of any version.
         let is_first = Roster::of(self.observer.ledger().membership()).level.version == FIRST_VERSION;
-        host.peer_version = if is_first && host.chance.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
+        host.peer_version = if is_first && host.rng.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
         let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
         let restore = |options: &MemberOptions| {
             let protocols = self.protocols.clone();
@@ -206,7 +209,7 @@ impl World {
         };
         let mut member = restore(&options);
         if member.check_release().is_err() {
-            // The level rose while it was down: its log tells, and an older program refuses to start.
+            // The member's log has a higher feature level, so the older program refuses to start.
             self.recorder.coverage().count("older versions refused at their start");
             host.peer_version = NEWEST_VERSION;
             options.peer_version = NEWEST_VERSION;
@@ -214,10 +217,10 @@ impl World {
         }
         self.recorder.coverage().count_if(host.peer_version == FIRST_VERSION, "starts of the first version");
         let published = member.published();
-        let told = format!("starts: {}, log {} to {}", found.ballot, found.base.last, found.last());
+        let description = format!("starts: {}, log {} to {}", found.ballot, found.base.last, found.last());
         self.recorder.coverage().count_if(found.loaded.is_some(), "starts from a snapshot");
         let missing = found.missing;
-        self.observer.started(id, found, &doubtful, &published, harmed)?;
+        self.observer.started(id, found, &unacknowledged, &published, corrupted)?;
         host.process = Some(Process {
             member,
             inbox: Vec::new(),
@@ -238,31 +241,31 @@ impl World {
             scrub: Scrub::Resting,
             partial: None,
             shortage: None,
-            looks_for_room: false,
+            retry_scheduled: false,
         });
         self.recorder.coverage().count("starts");
-        self.recorder.note_of(id, || told);
-        self.hosts.start_told(id, missing, findings, harmed, &mut self.recorder)?;
-        self.hosts.look_whether_whole(id, &self.scheduler, &self.observer, &mut self.recorder);
-        self.hosts.scrub_in_time(id, &mut self.scheduler, &self.plan);
-        self.hosts.tell_of_room(id, &mut self.scheduler, &mut self.recorder);
+        self.recorder.trace_member(id, || description);
+        self.hosts.report_findings(id, missing, findings, corrupted, &mut self.recorder)?;
+        self.hosts.update_repair_state(id, &self.scheduler, &self.observer, &mut self.recorder);
+        self.hosts.schedule_scrub(id, &mut self.scheduler, &self.plan);
+        self.hosts.report_disk_space(id, &mut self.scheduler, &mut self.recorder);
         self.hosts.wake(id, &mut self.scheduler);
         for peer in self.hosts.ids().into_iter().filter(|&peer| peer != id) {
-            self.links.expect_attempt(pair(id, peer), &mut self.scheduler);
+            self.links.schedule_attempt(pair(id, peer), &mut self.scheduler);
         }
         Ok(())
     }
 
-    /// A process ends, and is started again after `away` nanoseconds.
+    /// Ends a process, and schedules its restart after `away` nanoseconds.
     pub(super) fn die(&mut self, id: NodeId, death: Death, away: u64) {
         let host = self.hosts.host(id);
         let Some(process) = host.process.take() else { return };
         let busy = host.disk.is_busy();
-        host.disk.die(death, &mut host.chance);
-        host.life += 1;
+        host.disk.die(death, &mut host.rng);
+        host.incarnation += 1;
         host.paused = None;
         host.damaged = None;
-        let life = host.life;
+        let incarnation = host.incarnation;
         self.observer.ended(id);
         self.recorder.coverage().count(match death {
             Death::Stopped => "orderly stops",
@@ -270,29 +273,29 @@ impl World {
             Death::PowerLost => "power losses",
         });
         self.recorder.coverage().count_if(busy && death != Death::Stopped, "deaths during a write");
-        self.recorder.note_of(id, || {
+        self.recorder.trace_member(id, || {
             format!("ends ({death:?}{}), back in {} ms", if busy { ", while writing" } else { "" }, away / MILLISECOND)
         });
         for (_, waiter) in process.waiting {
             self.clients.abandoned(&waiter, &mut self.recorder);
         }
-        self.links.part_from_all(id, death, &mut self.scheduler, &self.hosts);
-        self.scheduler.after(away, Action::Start { id, life });
+        self.links.disconnect_all(id, death, &mut self.scheduler, &self.hosts);
+        self.scheduler.after(away, Action::Start { id, incarnation });
     }
 
-    /// The level rose while one of them was away, and its program is too old by now: it is replaced by a newer one.
-    pub(super) fn part_for_versions(&mut self, pair: Pair) {
+    /// Kills the program that is too old for the ensemble's feature level. The restart installs a newer program.
+    pub(super) fn upgrade_old_program(&mut self, pair: Pair) {
         self.recorder.coverage().count("older versions refused by others");
         let is_old = |id: &NodeId| self.hosts[id].peer_version == FIRST_VERSION;
         if let Some(old) = [pair.0, pair.1].into_iter().find(is_old) {
             let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
             self.die(old, Death::Killed, away);
         }
-        self.links.expect_attempt(pair, &mut self.scheduler);
+        self.links.schedule_attempt(pair, &mut self.scheduler);
     }
 }
 
-/// After a turn, the entries that could leave memory weigh no more than the limit and one entry.
+/// Asserts that the evictable entries in memory, except one, fit into eight times `log_memory_bytes`.
 fn check_memory(raft: &Raft<Batch>, limits: &Limits) {
     let most = usize::try_from(limits.log_memory_bytes.saturating_mul(8)).unwrap_or(usize::MAX);
     if raft.held_weight() > most {
@@ -303,7 +306,7 @@ fn check_memory(raft: &Raft<Batch>, limits: &Limits) {
     }
 }
 
-/// A hub as a member's start makes it.
+/// Creates the watch hub of a new process.
 fn hub(revision: u64, capacity: usize) -> std::sync::Arc<Hub> {
     std::sync::Arc::new(Hub::new(revision, capacity, capacity.saturating_mul(256)))
 }

@@ -4,16 +4,16 @@ use node::NodeId;
 
 use crate::registers::{Register, RequestId};
 
-/// Who waits for an answer, and for what.
+/// A request that waits for its reply.
 pub(super) enum Waiter {
-    /// A request to be decided.
+    /// A request that the leader decides.
     Request { client: usize, request: RequestId },
-    /// A barrier, to read then.
+    /// A read barrier. `acknowledged_before` is the highest revision in any reply before the read began.
     Read { client: usize, request: RequestId, register: Register, acknowledged_before: u64 },
-    /// An operator's order.
-    Order(Order),
-    /// A lease to be kept or looked at.
-    Lease { client: usize, lease: i64, asked: u64, kept: bool },
+    /// An operator's command.
+    Command(Command),
+    /// A renewal of a lease, or a query of its remaining TTL.
+    Lease { client: usize, lease: i64, sent_at: u64, kept: bool },
 }
 
 impl Waiter {
@@ -22,17 +22,17 @@ impl Waiter {
     }
 }
 
-/// What an operator ordered.
+/// An operator's command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
-    /// A new member, or a learner that stays one.
+pub(super) enum Command {
+    /// Adds a voter or a permanent learner.
     Add(NodeId),
-    /// A new member with the id of this one, which was removed.
+    /// Adds a member that reuses the ID of this removed member.
     AddAgain(NodeId),
-    /// A learner is to vote.
+    /// Promotes a learner to a voter.
     Promote(NodeId),
-    /// A member is to go.
+    /// Removes a member.
     Remove(NodeId),
-    /// Another leader.
+    /// Transfers leadership.
     Lead,
 }

@@ -1,6 +1,7 @@
-//! Watchers at the real hub of each member: some follow a range from a revision on and through reconnections, as etcd's
-//! clients do, some set a watch on one register that fires once, as ZooKeeper's do. What they are told is held against
-//! what was decided.
+//! Simulated watchers. Each member has a real *hub*, which dispatches changes to the *mailboxes* of its watchers.
+//!
+//! Some watchers follow a range across reconnections, as etcd's clients do. Others set a one-shot watch on one
+//! register, as ZooKeeper's clients do. Their events are compared with the committed changes.
 
 use node::{Delivery, Interest, Mailbox, NodeId};
 
@@ -15,37 +16,36 @@ use crate::plan::Plan;
 use crate::registers::{Register, Registers};
 use crate::rng::Rng;
 
-/// The one watch that a watcher has in its box.
+/// The ID of the only watch in each mailbox.
 const TOKEN: u64 = 1;
 
-/// One watcher.
 struct Watcher {
     number: usize,
-    chance: Rng,
-    /// The registers it follows: from the first, included, to the second, excluded.
+    rng: Rng,
+    /// The watched registers, as a half-open range.
     registers: (Register, Register),
-    /// It fires once and is set anew.
+    /// The watch fires once and is then set again.
     once: bool,
-    /// Everything up to this revision is known to it.
+    /// The watcher has seen all changes up to this revision.
     cursor: u64,
     connection: Option<Connection>,
 }
 
-/// A watch that stands.
+/// An active watch. `home` is its member and the incarnation of that member's process.
 struct Connection {
     home: (NodeId, u64),
     mailbox: Mailbox,
 }
 
 impl Watcher {
-    fn new(number: usize, groups: [Register; 3], counts: [u16; 3], mut chance: Rng) -> Watcher {
-        let group = chance.position(groups.len());
+    fn new(number: usize, groups: [Register; 3], counts: [u16; 3], mut rng: Rng) -> Watcher {
+        let group = rng.position(groups.len());
         let first = groups[group];
         let count = counts[group];
-        let once = chance.percent(40);
-        let begin = first + Register::try_from(chance.below(u64::from(count))).expect("a few registers");
+        let once = rng.percent(40);
+        let begin = first + Register::try_from(rng.below(u64::from(count))).expect("a few registers");
         let end = if once { begin + 1 } else { first + count };
-        Watcher { number, chance, registers: (begin, end), once, cursor: 1, connection: None }
+        Watcher { number, rng, registers: (begin, end), once, cursor: 1, connection: None }
     }
 
     fn interest(&self) -> Interest {
@@ -70,11 +70,11 @@ impl Watchers {
 
     fn wake_watcher(&mut self, watcher: usize, scheduler: &mut Scheduler, clients: &Clients) {
         let pause = if clients.mode().slow_watchers { 20 * SECOND } else { self.pause.min(5 * SECOND) };
-        let wait = self.all[watcher].chance.below(pause + 1);
+        let wait = self.all[watcher].rng.below(pause + 1);
         scheduler.after(wait, Action::Watcher(watcher));
     }
 
-    /// A watcher looks what has come.
+    /// Polls a watcher and schedules its next poll.
     pub(super) fn watcher(
         &mut self,
         watcher: usize,
@@ -85,11 +85,11 @@ impl Watchers {
         recorder: &mut Recorder,
     ) -> Verdict {
         self.wake_watcher(watcher, scheduler, clients);
-        self.look_for_changes(watcher, hosts, clients, observer, recorder)
+        self.poll(watcher, hosts, clients, observer, recorder)
     }
 
-    /// Takes everything that has come for a watcher, and connects it if it is not.
-    fn look_for_changes(
+    /// Reads a watcher's mailbox, or connects the watcher if it has no connection.
+    fn poll(
         &mut self,
         watcher: usize,
         hosts: &Hosts,
@@ -100,9 +100,9 @@ impl Watchers {
         let this = &mut self.all[watcher];
         let gone = this.connection.as_ref().is_some_and(|connection| {
             let host = &hosts[&connection.home.0];
-            host.life != connection.home.1 || host.process.is_none()
+            host.incarnation != connection.home.1 || host.process.is_none()
         });
-        if gone || this.chance.per_mille(5) {
+        if gone || this.rng.per_mille(5) {
             this.connection = None;
         }
         if this.connection.is_none() {
@@ -111,7 +111,7 @@ impl Watchers {
         self.read_mailbox(watcher, hosts, observer, recorder)
     }
 
-    /// Watches at some member: what comes from now on arrives in the box, what came before is read from the history.
+    /// Sets a watch at a random member. New changes arrive in the mailbox, and older changes are read from the history.
     fn watch(
         &mut self,
         watcher: usize,
@@ -120,24 +120,24 @@ impl Watchers {
         observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
-        // At the end only those count who belong; before, a watcher may be misled.
-        let known = if clients.mode().resting { observer.members() } else { hosts.ids() };
+        // During the fault phase, a watcher may also connect to a host that is not a member.
+        let known = if clients.mode().stopped { observer.members() } else { hosts.ids() };
         let up: Vec<NodeId> = known.into_iter().filter(|id| hosts[id].process.is_some()).collect();
         let this = &mut self.all[watcher];
-        let Some(id) = this.chance.pick(&up) else { return Ok(()) };
+        let Some(id) = this.rng.pick(&up) else { return Ok(()) };
         let host = &hosts[&id];
         let Some(process) = &host.process else { return Ok(()) };
         let state = process.published.state.clone();
-        // As ZooKeeper's clients do: a member that knows less than they do is no place for them.
+        // Like a ZooKeeper client, the watcher rejects a member that is behind the watcher's own revision.
         if this.once && state.revision() < this.cursor {
             return Ok(());
         }
         let mailbox = process.hub.mailbox();
         let live_from = mailbox.watch(Registers::REGISTERS, this.interest(), TOKEN).live_from;
-        this.connection = Some(Connection { home: (id, host.life), mailbox });
+        this.connection = Some(Connection { home: (id, host.incarnation), mailbox });
         recorder.coverage().count("watches begun");
         if self.all[watcher].once {
-            // Its client reads before it waits: what it missed meanwhile it sees there.
+            // Such a client reads the register when it sets the watch, so it needs no events for the missed changes.
             self.all[watcher].cursor = live_from.max(self.all[watcher].cursor + 1) - 1;
             return Ok(());
         }
@@ -146,12 +146,12 @@ impl Watchers {
             Ok(changes) => {
                 let missed: Vec<_> = changes
                     .filter(|change| change.revision < live_from && change.table == Registers::REGISTERS)
-                    .filter_map(|change| Registers::told(&change))
+                    .filter_map(|change| Registers::decode_change(&change))
                     .collect();
-                self.tell_watcher(watcher, missed, observer, recorder)?;
+                self.check_events(watcher, missed, observer, recorder)?;
                 self.watched_through(watcher, live_from - 1, observer)
             }
-            Err(_) => self.lose_place(watcher, hosts, recorder),
+            Err(_) => self.skip_compacted(watcher, hosts, recorder),
         }
     }
 
@@ -160,7 +160,7 @@ impl Watchers {
         let Some(connection) = &this.connection else { return Ok(()) };
         let (id, _) = connection.home;
         let Some(process) = &hosts[&id].process else { return Ok(()) };
-        // First the hub, then the box: whatever the hub had handed out by then must be in it.
+        // Read the hub's revision first. The mailbox must then hold all changes up to that revision.
         let dispatched = process.hub.dispatched();
         let mut deliveries = Vec::new();
         while let Some(delivery) = connection.mailbox.try_recv() {
@@ -169,10 +169,10 @@ impl Watchers {
         for delivery in deliveries {
             match delivery {
                 Delivery::Changes { changes, .. } => {
-                    let told = changes.iter().filter_map(|(_, change)| Registers::told(change)).collect();
-                    self.tell_watcher(watcher, told, observer, recorder)?;
+                    let received = changes.iter().filter_map(|(_, change)| Registers::decode_change(change)).collect();
+                    self.check_events(watcher, received, observer, recorder)?;
                     if self.all[watcher].once {
-                        // It has fired; it will be set anew.
+                        // The next poll sets the watch again.
                         recorder.coverage().count("watches fired");
                         self.all[watcher].connection = None;
                         return Ok(());
@@ -180,7 +180,7 @@ impl Watchers {
                 }
                 Delivery::Lost { .. } => {
                     recorder.coverage().count("watchers that lost their place");
-                    // It reads on in history, from the first revision that it does not know.
+                    // The next poll resumes from the history, after the cursor.
                     self.all[watcher].connection = None;
                     return Ok(());
                 }
@@ -189,34 +189,34 @@ impl Watchers {
         self.watched_through(watcher, dispatched, observer)
     }
 
-    /// These changes are told to a watcher: each must be the next one of its registers that was decided.
-    fn tell_watcher(
+    /// Checks that the received changes are exactly the next committed changes of the watched registers.
+    fn check_events(
         &mut self,
         watcher: usize,
-        told: Vec<(u64, Register, Option<u64>)>,
+        received: Vec<(u64, Register, Option<u64>)>,
         observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
         let this = &self.all[watcher];
         let number = this.number;
         let registers = this.registers;
-        let news: Vec<_> = told
+        let news: Vec<_> = received
             .into_iter()
-            // A member that is behind repeats what this watcher knows from another; its protocol passes over that.
+            // A lagging member repeats changes that the watcher got from another member. Real protocols skip them too.
             .filter(|&(revision, register, _)| {
                 revision > this.cursor && register >= registers.0 && register < registers.1
             })
             .collect();
         let Some(&(last, ..)) = news.last() else { return Ok(()) };
-        // A watch that fires once is told of one revision, and knows nothing of later ones.
+        // Compare only up to the last received revision, because a one-shot watch gets no later changes.
         let due = observer.ledger().changes(this.cursor + 1, last, registers);
         watches::watchers_see_every_change_once(number, &news, &due)?;
-        recorder.coverage().add("changes told to watchers", news.len() as u64);
+        recorder.coverage().add("changes delivered to watchers", news.len() as u64);
         self.all[watcher].cursor = last;
         Ok(())
     }
 
-    /// The hub has handed out everything up to a revision, and the watcher has taken it all: it must know everything.
+    /// Checks that a watcher with an empty mailbox has seen all changes up to the dispatched revision `through`.
     fn watched_through(&mut self, watcher: usize, through: u64, observer: &Observer) -> Verdict {
         let this = &self.all[watcher];
         let due = observer.ledger().changes(this.cursor + 1, through, this.registers);
@@ -226,9 +226,9 @@ impl Watchers {
         Ok(())
     }
 
-    /// What the watcher has not seen is compacted: it is told, reads everything anew and watches from there.
-    fn lose_place(&mut self, watcher: usize, hosts: &Hosts, recorder: &mut Recorder) -> Verdict {
-        recorder.coverage().count("watchers told that their past is gone");
+    /// Moves the cursor past compacted changes. A real client would read all keys again and watch from there.
+    fn skip_compacted(&mut self, watcher: usize, hosts: &Hosts, recorder: &mut Recorder) -> Verdict {
+        recorder.coverage().count("watchers behind a compaction");
         let this = &mut self.all[watcher];
         let Some(connection) = &this.connection else { return Ok(()) };
         let Some(process) = &hosts[&connection.home.0].process else { return Ok(()) };
@@ -236,7 +236,7 @@ impl Watchers {
         Ok(())
     }
 
-    /// After all is well: whoever watches learns of everything that was decided.
+    /// Checks that each range watcher has seen all committed changes, after the ensemble has converged.
     pub(super) fn watchers_catch_up(
         &mut self,
         hosts: &Hosts,
@@ -248,9 +248,9 @@ impl Watchers {
         let members = observer.members();
         for watcher in 0..self.all.len() {
             self.all[watcher].connection.take_if(|connection| !members.contains(&connection.home.0));
-            // More than once, for a look may only find that it has to begin anew.
+            // Poll several times, because a poll may only detect that the watcher must reconnect.
             for _ in 0..3 {
-                self.look_for_changes(watcher, hosts, clients, observer, recorder)?;
+                self.poll(watcher, hosts, clients, observer, recorder)?;
             }
             let this = &self.all[watcher];
             if !this.once && this.connection.is_some() {

@@ -1,29 +1,29 @@
-//! The leader changes in the middle of pipelined batches, at every step of a busy stretch: no reply is sent early, no
-//! trace is left of what was rolled back, and all members end equal.
+//! The leader fails in the middle of pipelined batches, at each step of a busy period. No reply may be sent early,
+//! rolled-back entries must have no effect, and all members must end equal.
 
 use conclave_sim::drill::{LeaderFault, busy_steps, run};
 
-/// How many steps the stretch has: several batches are under way in it.
+/// The number of steps in the period. They cover several batches.
 const STEPS: u64 = 60;
 
-fn at_every_step(seed: u64, blow: LeaderFault) {
-    let first = busy_steps(seed, 1).expect("nothing is wrong before the blow").start;
+fn at_every_step(seed: u64, fault: LeaderFault) {
+    let first = busy_steps(seed, 1).expect("nothing is wrong before the fault").start;
     let steps = first..first + STEPS;
-    let mut blows = 0;
+    let mut faults = 0;
     let mut overwritten = 0;
     let mut unknown = 0;
     for step in steps.clone() {
-        match run(seed, step, blow) {
+        match run(seed, step, fault) {
             Ok(report) => {
-                blows += report.coverage.of("blows to a leader");
+                faults += report.coverage.of("leader faults of drills");
                 overwritten += report.coverage.of("entries overwritten");
                 unknown += report.coverage.of("requests of unknown outcome");
             }
-            Err(violation) => panic!("seed {seed}, {blow:?} after step {step}: {violation}"),
+            Err(violation) => panic!("seed {seed}, {fault:?} after step {step}: {violation}"),
         }
     }
-    assert_eq!(blows, steps.end - steps.start, "each time there was a leader to strike");
-    if blow == LeaderFault::Deposed {
+    assert_eq!(faults, steps.end - steps.start, "each time there was a leader to strike");
+    if fault == LeaderFault::Deposed {
         assert!(overwritten > 0 && unknown > 0, "nothing was rolled back: {overwritten} entries, {unknown} answers");
     }
 }
@@ -44,7 +44,7 @@ fn a_leader_loses_power_at_every_step() {
 }
 
 #[test]
-fn a_leader_stands_still_at_every_step() {
+fn a_leader_is_paused_at_every_step() {
     at_every_step(4, LeaderFault::Paused);
 }
 

@@ -34,7 +34,7 @@ fn snapshots_are_repaired_from_a_peer_without_a_leader() {
 
 #[test]
 fn a_member_keeps_committed_writes_that_the_leader_lacks() {
-    // An old copy is put back while the leader is cut off, which runs on or restarts. Twice, another copy is put back then.
+    // An old copy is restored while the partitioned leader runs on or restarts. Two more old copies follow.
     assert_eq!(run("sequences", [sequence(4, 3, 3), sequence(5, 3, 3)]), Tally { served: 0, named: 2 });
 }
 

@@ -1,4 +1,4 @@
-//! Whole worlds: the same seed twice, a few fixed seeds, and worlds that are broken on purpose.
+//! Tests of whole simulations: determinism, a few fixed seeds, and deliberate defects that must be caught.
 
 use conclave_sim::campaign::Campaign;
 use conclave_sim::{Invariant, Sabotage, Settings, Violation, run};
@@ -20,7 +20,7 @@ fn the_same_seed_ends_the_same_and_another_differs() {
 }
 
 #[test]
-fn the_harvest_does_not_depend_on_the_number_of_threads() {
+fn the_result_does_not_depend_on_the_number_of_threads() {
     let settings = Settings { duration: Some(5_000_000_000), ..Settings::default() };
     let campaign = Campaign { from: 40, count: 4, jobs: 1, limit: None, keep_going: false, settings };
     let alone = campaign.run(&|_, _| {});
@@ -60,21 +60,21 @@ fn reads_of_the_log_outlast_their_entries_and_their_leader() {
     assert!(has_met_all, "no {missing:?}");
 }
 
-/// Runs a world with a minute of faults.
+/// Runs a seed with a minute of faults.
 fn passes(seed: u64) {
     let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
     run(seed, settings).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
 }
 
-/// After a pause, the leader of this world commits three entries at once, and keeps only two of them in memory.
+/// After a pause, this seed's leader commits three entries at once, and keeps only two of them in memory.
 #[test]
 fn an_entry_that_leaves_memory_in_the_turn_of_its_commit_reaches_the_ledger() {
     passes(27);
 }
 
-/// When the faults of this world end, a snapshot of 4 MB has just started on a slow connection.
+/// When this seed's faults end, a snapshot of 4 MB has just started on a slow connection.
 #[test]
-fn a_healed_world_has_no_slow_transfer() {
+fn no_transfer_is_slow_after_the_faults() {
     passes(114);
 }
 
@@ -84,7 +84,7 @@ fn a_removed_leader_with_the_longer_log_votes_for_the_last_voter() {
     passes(56);
 }
 
-/// The first violation that a broken world shows in a few seeds.
+/// The first violation that a sabotage causes within 40 seeds.
 fn caught(sabotage: Sabotage) -> Violation {
     let seeds = 1..=40;
     seeds
@@ -98,10 +98,10 @@ fn a_disk_that_acknowledges_before_it_syncs_is_caught() {
     let name = caught(Sabotage::AcknowledgeBeforeSync).invariant;
     let expected = [
         Invariant::AcknowledgedWritesAreRecovered,
-        Invariant::VotesAreDurable,
+        Invariant::VotesAreDurableBeforeSent,
         Invariant::LeadersHaveVotedDurably,
-        Invariant::EntriesAreDurable,
-        Invariant::CommittedMeansDurable,
+        Invariant::EntriesAreDurableBeforeAcknowledged,
+        Invariant::CommittedEntriesAreDurableOnMajority,
     ];
     assert!(expected.contains(&name), "{}", name.name());
 }
@@ -123,17 +123,17 @@ fn a_leader_that_answers_before_commit_is_caught() {
 
 #[test]
 fn a_request_that_is_done_twice_is_caught() {
-    assert_eq!(caught(Sabotage::SubmitTwice).invariant, Invariant::NoRequestTwice);
+    assert_eq!(caught(Sabotage::SubmitTwice).invariant, Invariant::RequestsAreAppliedAtMostOnce);
 }
 
 #[test]
 fn a_request_that_is_answered_twice_is_caught() {
-    assert_eq!(caught(Sabotage::AnswerTwice).invariant, Invariant::RequestsAreAnsweredOnce);
+    assert_eq!(caught(Sabotage::AnswerTwice).invariant, Invariant::RequestsGetAtMostOneReply);
 }
 
 #[test]
 fn a_member_that_reads_without_asking_its_leader_is_caught() {
-    assert_eq!(caught(Sabotage::StaleBarriers).invariant, Invariant::ReadsAreFresh);
+    assert_eq!(caught(Sabotage::StaleBarriers).invariant, Invariant::ReadsSeeAcknowledgedWrites);
 }
 
 #[test]
@@ -142,8 +142,12 @@ fn a_clock_that_races_is_caught() {
 }
 
 #[test]
-fn a_standing_connection_that_loses_messages_is_caught() {
+fn an_open_connection_that_loses_messages_is_caught() {
     let name = caught(Sabotage::LossyLanes).invariant;
-    let expected = [Invariant::HistoriesFollowRevisions, Invariant::HealedServes, Invariant::HealedConverges];
+    let expected = [
+        Invariant::HistoriesFollowRevisions,
+        Invariant::EnsembleServesAfterFaults,
+        Invariant::EnsembleConvergesAfterFaults,
+    ];
     assert!(expected.contains(&name), "{}", name.name());
 }

@@ -1,20 +1,22 @@
-//! Clients: each is connected to one member, asks through an ordered stream or through none, holds a lease perhaps, and
-//! remembers all that it asked and was told.
+//! Simulated clients. Each client connects to one member, sends random requests, and may hold a lease.
+//!
+//! A *stream* is a sequence of requests that must be applied in order. A *barrier* waits until the member has applied
+//! all committed entries, like Raft's read index.
 
 mod replies;
 
 use std::collections::BTreeMap;
 
-use node::{Answer as Told, Batch, Event, Failure, NodeId, RequestTag, StreamId};
+use node::{Answer as Response, Batch, Event, Failure, NodeId, RequestTag, StreamId};
 use raft::{Body, Write};
 use state::LeaseId;
 
-use super::action::{Action as Happening, FaultUndo};
+use super::action::{Action as ScheduledAction, FaultUndo};
 use super::hosts::Hosts;
 use super::recorder::Recorder;
 use super::scheduler::Scheduler;
 use super::waiter::Waiter;
-use crate::check::{Done, History, Operation, Outcome};
+use crate::check::{History, Operation, OperationKind, Outcome};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::fault::Fault;
 use crate::invariants::leases::LeaseHistory;
@@ -24,66 +26,65 @@ use crate::registers::{Action, Answer, Register, Registers, Reply, Request, Requ
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
-/// The first register of each group: touched by itself only, exchanged, on leases.
+/// The first register of each group: for single-register requests only, for exchanges too, and for leases too.
 pub(super) const GROUPS: [Register; 3] = [0, 1000, 2000];
 
-/// How clients feel at present.
+/// The active faults of clients and watchers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ClientMode {
-    /// They ask much more than usual.
+    /// Clients pause much less between requests.
     pub(super) bursting: bool,
-    /// They send so many bytes more than needed.
+    /// Extra bytes in each put.
     pub(super) padding: u32,
-    /// They give up early.
+    /// Clients use a short timeout.
     pub(super) impatient: bool,
-    /// They do not keep their leases.
+    /// Clients send no keepalives.
     pub(super) silent: bool,
-    /// Watchers read late.
+    /// Watchers poll rarely.
     pub(super) slow_watchers: bool,
-    /// Hubs hear late of what is published.
+    /// Watch hubs dispatch published states late.
     pub(super) slow_hubs: bool,
-    /// They ask for nothing new.
-    pub(super) resting: bool,
+    /// The fault phase is over, and clients send no new requests.
+    pub(super) stopped: bool,
 }
 
-/// One client.
 struct Client {
     number: u32,
-    chance: Rng,
+    rng: Rng,
     token: u64,
-    /// The member it is connected to, and which life of it.
+    /// The member that the client is connected to, and the incarnation of its process.
     home: Option<(NodeId, u64)>,
-    /// The stream that it asks through; none for a client whose requests are independent.
+    /// `StreamId::NONE` for a client whose requests are independent of each other.
     stream: StreamId,
     ordered: bool,
-    /// A request of the stream failed: nothing more goes through it.
+    /// A request of the stream has failed, so the client must open a new stream.
     broken: bool,
     outstanding: BTreeMap<RequestId, u64>,
-    holding: Option<Holding>,
-    /// What it believes that registers hold.
+    holding: Option<HeldLease>,
+    /// The last value that the client saw in each register.
     known: BTreeMap<Register, Option<u64>>,
 }
 
 /// A lease that a client holds.
 #[derive(Clone, Copy)]
-struct Holding {
+struct HeldLease {
     lease: i64,
     granted_by: RequestId,
     granted: bool,
-    keep_at: u64,
-    /// For how long its holder lets nothing be heard, in nanoseconds.
+    next_keepalive_at: u64,
+    /// The interval between keepalives, in nanoseconds.
     pause: u64,
-    /// Whether it is kept at all, and whether by questions or by signs of life.
-    faithful: bool,
-    asks: bool,
+    /// Whether the client sends keepalives at all.
+    sends_keepalives: bool,
+    awaits_replies: bool,
 }
 
 impl Client {
-    fn new(number: u32, mut chance: Rng) -> Client {
-        let ordered = chance.percent(75);
+    fn new(number: u32, mut rng: Rng) -> Client {
+        let ordered = rng.percent(75);
         Client {
             number,
-            chance,
+            rng,
             token: 0,
             home: None,
             stream: StreamId::NONE,
@@ -95,7 +96,7 @@ impl Client {
         }
     }
 
-    /// A value that a register may be expected to hold.
+    /// The expected value for a compare.
     fn guess(&mut self, register: Register) -> Option<u64> {
         self.known.get(&register).copied().flatten()
     }
@@ -152,24 +153,24 @@ impl Clients {
         let timeout = self.timeout();
         let this = &mut self.all[client];
         this.token += 1;
-        let mut at = now + this.chance.below(within + 1);
-        // However long it rests: it keeps its lease in time, and gives up in time.
-        if let Some(holding) = this.holding.filter(|holding| holding.granted && holding.faithful) {
-            at = at.min(holding.keep_at.max(now + SECOND / 10));
+        let mut at = now + this.rng.below(within + 1);
+        // The client wakes early for a keepalive or a timeout.
+        if let Some(holding) = this.holding.filter(|holding| holding.granted && holding.sends_keepalives) {
+            at = at.min(holding.next_keepalive_at.max(now + SECOND / 10));
         }
-        if let Some(&asked) = this.outstanding.values().min() {
-            at = at.min((asked + timeout).max(now + SECOND / 10));
+        if let Some(&sent_at) = this.outstanding.values().min() {
+            at = at.min((sent_at + timeout).max(now + SECOND / 10));
         }
         let token = this.token;
-        scheduler.at(at, Happening::Client { client, token });
+        scheduler.at(at, ScheduledAction::Client { client, token });
     }
 
-    /// How long clients wait at present before they give up, in nanoseconds.
+    /// The current request timeout, in nanoseconds.
     fn timeout(&self) -> u64 {
         if self.mode.impatient { SECOND / 4 } else { self.workload.timeout }
     }
 
-    /// A client's time has come.
+    /// Runs one step of a client, unless a later wake-up has replaced the one with `token`.
     pub(super) fn client(
         &mut self,
         client: usize,
@@ -186,13 +187,13 @@ impl Clients {
         Ok(())
     }
 
-    /// A client rests for a while.
+    /// Schedules a client's next step after a random pause.
     fn rest(&mut self, client: usize, scheduler: &mut Scheduler) {
         let pause = self.workload.pause;
         self.wake_client(client, if self.mode.bursting { (pause / 4).min(SECOND) } else { pause }, scheduler);
     }
 
-    /// A client does its next things.
+    /// Handles a client's timeouts, connection and lease, and sends new requests.
     fn do_next(
         &mut self,
         client: usize,
@@ -201,27 +202,27 @@ impl Clients {
         recorder: &mut Recorder,
     ) -> Verdict {
         self.time_out_requests(client, scheduler, hosts, recorder);
-        if self.mode.resting || !self.connect_client(client, scheduler, hosts, recorder) {
+        if self.mode.stopped || !self.connect_client(client, scheduler, hosts, recorder) {
             return Ok(());
         }
-        self.care_for_lease(client, scheduler, hosts, recorder);
+        self.maintain_lease(client, scheduler, hosts, recorder);
         let free = self.workload.window.saturating_sub(self.all[client].outstanding.len());
         if free > 0 {
-            for _ in 0..self.all[client].chance.between(1, free as u64) {
-                self.ask_something(client, scheduler, hosts, recorder)?;
+            for _ in 0..self.all[client].rng.between(1, free as u64) {
+                self.send_random_request(client, scheduler, hosts, recorder)?;
             }
         }
         Ok(())
     }
 
-    /// A process ended: whoever waited for it knows nothing.
+    /// Drops a request whose process has ended. Its outcome stays unknown.
     pub(super) fn abandoned(&mut self, waiter: &Waiter, recorder: &mut Recorder) {
         let (Waiter::Request { client, request } | Waiter::Read { client, request, .. }) = waiter else { return };
         recorder.coverage().count("requests cut off");
         self.all[*client].outstanding.remove(request);
     }
 
-    /// Gives up everything if the oldest request waits for too long.
+    /// Disconnects the client if its oldest request has timed out.
     fn time_out_requests(
         &mut self,
         client: usize,
@@ -232,7 +233,7 @@ impl Clients {
         let now = scheduler.now();
         let timeout = self.timeout();
         let this = &mut self.all[client];
-        if this.outstanding.values().all(|asked| now - asked < timeout) {
+        if this.outstanding.values().all(|sent_at| now - sent_at < timeout) {
             return;
         }
         this.outstanding.clear();
@@ -240,22 +241,22 @@ impl Clients {
         self.leave(client, scheduler, hosts);
     }
 
-    /// Leaves the member it is connected to.
+    /// Disconnects the client and closes its stream.
     fn leave(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts) {
         let this = &mut self.all[client];
         this.outstanding.clear();
         let home = this.home.take();
         let stream = std::mem::replace(&mut this.stream, StreamId::NONE);
-        if let Some((id, life)) = home
+        if let Some((id, incarnation)) = home
             && stream != StreamId::NONE
-            && hosts[&id].life == life
+            && hosts[&id].incarnation == incarnation
             && hosts.host(id).post(Event::Forget { stream })
         {
             hosts.wake(id, scheduler);
         }
     }
 
-    /// Sees to it that the client is connected and its stream is whole. False if it must wait.
+    /// Ensures that the client has a connection and a usable stream. Returns false if the client must wait.
     fn connect_client(
         &mut self,
         client: usize,
@@ -263,16 +264,16 @@ impl Clients {
         hosts: &mut Hosts,
         recorder: &mut Recorder,
     ) -> bool {
-        if let Some((id, life)) = self.all[client].home {
+        if let Some((id, incarnation)) = self.all[client].home {
             let host = &hosts[&id];
-            if host.life != life || host.process.is_none() {
+            if host.incarnation != incarnation || host.process.is_none() {
                 self.leave(client, scheduler, hosts);
             } else if self.all[client].broken {
                 if !self.all[client].outstanding.is_empty() {
                     return false;
                 }
                 self.leave(client, scheduler, hosts);
-            } else if self.all[client].outstanding.is_empty() && self.all[client].chance.per_mille(5) {
+            } else if self.all[client].outstanding.is_empty() && self.all[client].rng.per_mille(5) {
                 recorder.coverage().count("clients that moved");
                 self.leave(client, scheduler, hosts);
             }
@@ -281,8 +282,8 @@ impl Clients {
             let up: Vec<NodeId> = hosts.ids().into_iter().filter(|id| hosts[id].process.is_some()).collect();
             let stream = self.next_stream;
             let this = &mut self.all[client];
-            let Some(id) = this.chance.pick(&up) else { return false };
-            this.home = Some((id, hosts[&id].life));
+            let Some(id) = this.rng.pick(&up) else { return false };
+            this.home = Some((id, hosts[&id].incarnation));
             this.broken = false;
             if this.ordered {
                 self.next_stream += 1;
@@ -292,7 +293,7 @@ impl Clients {
         true
     }
 
-    fn ask_something(
+    fn send_random_request(
         &mut self,
         client: usize,
         scheduler: &mut Scheduler,
@@ -301,14 +302,14 @@ impl Clients {
     ) -> Verdict {
         let plan = &self.workload;
         let this = &mut self.all[client];
-        let group = this.chance.position(GROUPS.len());
+        let group = this.rng.position(GROUPS.len());
         let count = u64::from(plan.registers[group]);
-        let register = GROUPS[group] + Register::try_from(this.chance.below(count)).expect("a few registers");
+        let register = GROUPS[group] + Register::try_from(this.rng.below(count)).expect("a few registers");
         let weights = plan.weights;
         let attach = this.holding.filter(|holding| holding.granted).map_or(0, |_| weights.attach);
         let choices =
             [weights.put, weights.get, weights.read, weights.compare, weights.delete, weights.exchange, attach];
-        let mut drawn = this.chance.below(choices.iter().sum());
+        let mut drawn = this.rng.below(choices.iter().sum());
         let choice = choices.iter().position(|&weight| {
             let chosen = drawn < weight;
             drawn = drawn.wrapping_sub(weight);
@@ -342,22 +343,22 @@ impl Clients {
         let count = self.workload.registers[1];
         let this = &mut self.all[client];
         let mut registers: Vec<Register> = (GROUPS[1]..GROUPS[1] + count).collect();
-        this.chance.shuffle(&mut registers);
-        registers.truncate(usize::try_from(this.chance.between(1, 4)).expect("a few"));
+        this.rng.shuffle(&mut registers);
+        registers.truncate(usize::try_from(this.rng.between(1, 4)).expect("a few"));
         let expected: Vec<_> = registers
             .iter()
-            .filter(|_| this.chance.percent(40))
+            .filter(|_| this.rng.percent(40))
             .copied()
             .collect::<Vec<_>>()
             .into_iter()
             .map(|register| (register, this.guess(register)))
             .collect();
-        let wanted = registers.iter().map(|&register| (register, this.chance.percent(85).then_some(value))).collect();
+        let wanted = registers.iter().map(|&register| (register, this.rng.percent(85).then_some(value))).collect();
         self.submit(client, Action::Exchange { expected, wanted }, scheduler, hosts, recorder);
     }
 
-    /// Grants itself a lease, keeps it, forgets it, ends it.
-    fn care_for_lease(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts, recorder: &mut Recorder) {
+    /// Requests, renews, abandons or revokes the client's lease.
+    fn maintain_lease(&mut self, client: usize, scheduler: &mut Scheduler, hosts: &mut Hosts, recorder: &mut Recorder) {
         if self.workload.weights.attach == 0 {
             return;
         }
@@ -367,20 +368,20 @@ impl Clients {
         let next_request = self.next_request;
         let this = &mut self.all[client];
         let Some(holding) = &mut this.holding else {
-            if this.chance.percent(20) {
+            if this.rng.percent(20) {
                 let lease = self.next_lease;
                 self.next_lease += 1;
-                let milliseconds = this.chance.between(ttl.0, ttl.1);
-                // Most let be heard of them in good time, some late.
-                let quarters = if this.chance.percent(75) { 1 } else { 3 };
-                this.holding = Some(Holding {
+                let milliseconds = this.rng.between(ttl.0, ttl.1);
+                // Most clients renew after a quarter of the TTL, the others after three quarters.
+                let quarters = if this.rng.percent(75) { 1 } else { 3 };
+                this.holding = Some(HeldLease {
                     lease,
                     granted_by: next_request,
                     granted: false,
-                    keep_at: u64::MAX,
+                    next_keepalive_at: u64::MAX,
                     pause: milliseconds * MILLISECOND / 4 * quarters,
-                    faithful: this.chance.percent(70),
-                    asks: this.chance.percent(60),
+                    sends_keepalives: this.rng.percent(70),
+                    awaits_replies: this.rng.percent(60),
                 });
                 self.grants.insert(lease, now);
                 self.submit(
@@ -394,33 +395,33 @@ impl Clients {
             return;
         };
         let lease = holding.lease;
-        let asks = holding.asks;
-        if holding.granted && now >= holding.keep_at && holding.faithful && !silent {
-            holding.keep_at = now + holding.pause;
-            return self.keep(client, lease, asks, scheduler, hosts, recorder);
+        let awaits_replies = holding.awaits_replies;
+        if holding.granted && now >= holding.next_keepalive_at && holding.sends_keepalives && !silent {
+            holding.next_keepalive_at = now + holding.pause;
+            return self.send_keepalive(client, lease, awaits_replies, scheduler, hosts, recorder);
         }
-        if holding.granted && this.chance.per_mille(10) {
+        if holding.granted && this.rng.per_mille(10) {
             this.holding = None;
-            if this.chance.percent(50) {
+            if this.rng.percent(50) {
                 self.submit(client, Action::Revoke { lease }, scheduler, hosts, recorder);
             }
         }
     }
 
-    fn keep(
+    fn send_keepalive(
         &mut self,
         client: usize,
         lease: i64,
-        asks: bool,
+        awaits_replies: bool,
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
         recorder: &mut Recorder,
     ) {
         let Some((id, _)) = self.all[client].home else { return };
-        let asked = scheduler.now();
-        if asks {
-            let kept = self.all[client].chance.percent(80);
-            let waiter = Waiter::Lease { client, lease, asked, kept };
+        let sent_at = scheduler.now();
+        if awaits_replies {
+            let kept = self.all[client].rng.percent(80);
+            let waiter = Waiter::Lease { client, lease, sent_at, kept };
             let lease = LeaseId(lease);
             self.post(
                 id,
@@ -432,7 +433,7 @@ impl Clients {
             );
         } else if let Some(process) = &mut hosts.host(id).process {
             process.touched.insert(LeaseId(lease));
-            recorder.coverage().count("signs of life");
+            recorder.coverage().count("keepalives");
             hosts.wake(id, scheduler);
         }
     }
@@ -446,7 +447,7 @@ impl Clients {
         recorder: &mut Recorder,
     ) -> Verdict {
         let Some((id, _)) = self.all[client].home else { return Ok(()) };
-        let request = self.remember(client, StreamId::NONE, Done::Read(register), scheduler);
+        let request = self.record_operation(client, StreamId::NONE, OperationKind::Read(register), scheduler);
         let acknowledged_before = self.acknowledged;
         recorder.coverage().count("reads asked");
         if self.sabotage == Some(Sabotage::StaleBarriers) {
@@ -463,7 +464,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Has a request decided.
+    /// Sends a request for the leader to decide.
     fn submit(
         &mut self,
         client: usize,
@@ -475,8 +476,8 @@ impl Clients {
         let Some((id, _)) = self.all[client].home else { return };
         let stream = self.all[client].stream;
         let number = self.all[client].number;
-        let request = self.remember(client, stream, Done::Request(action.clone()), scheduler);
-        recorder.note_client(client, || format!("asks {id} in {stream:?}: {request} {action:?}"));
+        let request = self.record_operation(client, stream, OperationKind::Request(action.clone()), scheduler);
+        recorder.trace_client(client, || format!("asks {id} in {stream:?}: {request} {action:?}"));
         let bytes = Request { id: request, client: number, action }.encode();
         recorder.coverage().count("requests asked");
         let protocol = Registers::ID;
@@ -503,12 +504,18 @@ impl Clients {
         }
     }
 
-    fn remember(&mut self, client: usize, stream: StreamId, done: Done, scheduler: &Scheduler) -> RequestId {
+    fn record_operation(
+        &mut self,
+        client: usize,
+        stream: StreamId,
+        done: OperationKind,
+        scheduler: &Scheduler,
+    ) -> RequestId {
         let request = self.next_request;
         self.next_request += 1;
-        // Requests of no stream are each a stream of their own.
+        // In the history, a request without a stream gets a stream of its own.
         let stream = if stream == StreamId::NONE { 1 << 48 | request } else { stream.0 };
-        let operation = Operation { stream, done, asked: scheduler.now(), answered: None, outcome: Outcome::Unknown };
+        let operation = Operation { stream, done, sent_at: scheduler.now(), answered: None, outcome: Outcome::Unknown };
         self.history.operations.insert(request, operation);
         self.all[client].outstanding.insert(request, scheduler.now());
         request
@@ -531,8 +538,8 @@ impl Clients {
         hosts.wake(id, scheduler);
     }
 
-    /// The first client goes to this member and asks for something simple there. Gives the request.
-    pub(super) fn ask_freshly(
+    /// Connects the first client to member `id` and sends one read or write. Returns the ID of the request.
+    pub(super) fn send_probe(
         &mut self,
         id: NodeId,
         reads: bool,
@@ -542,7 +549,7 @@ impl Clients {
     ) -> Result<RequestId, Violation> {
         let request = self.next_request;
         self.leave(0, scheduler, hosts);
-        self.all[0].home = Some((id, hosts[&id].life));
+        self.all[0].home = Some((id, hosts[&id].incarnation));
         if reads {
             self.read(0, GROUPS[0], scheduler, hosts, recorder)?;
         } else {
@@ -557,13 +564,13 @@ impl Clients {
         Ok(request)
     }
 
-    /// What a leader that does not wait for its entries to be committed would answer at once.
+    /// For `Sabotage::ReplyEarly`: the replies of a leader that does not wait for `writes` to commit.
     pub(super) fn replied_early(
         &self,
         id: NodeId,
         writes: &[Write<Batch>],
         hosts: &Hosts,
-    ) -> Vec<(RequestTag, Result<Told, Failure>)> {
+    ) -> Vec<(RequestTag, Result<Response, Failure>)> {
         let Some(process) = &hosts[&id].process else { return Vec::new() };
         if self.sabotage != Some(Sabotage::ReplyEarly) || !process.waiting.values().any(Waiter::is_request) {
             return Vec::new();
@@ -578,22 +585,22 @@ impl Clients {
         let answers = process.waiting.iter().filter_map(|(tag, waiter)| {
             let Waiter::Request { request, .. } = waiter else { return None };
             let reply = Reply { revision: *done.get(request)?, answer: Answer::Done };
-            Some((*tag, Ok(Told::Decided(reply.encode()))))
+            Some((*tag, Ok(Response::Decided(reply.encode()))))
         });
         answers.collect()
     }
 
     /// Ends the faults of the clients, which send no new requests from now on.
     pub(super) fn stop_load(&mut self) {
-        self.mode = ClientMode { resting: true, ..ClientMode::default() };
+        self.mode = ClientMode { stopped: true, ..ClientMode::default() };
     }
 
     /// Ends the faults of the clients.
     pub(super) fn reset_mode(&mut self) {
-        self.mode = ClientMode { resting: self.mode.resting, ..ClientMode::default() };
+        self.mode = ClientMode { stopped: self.mode.stopped, ..ClientMode::default() };
     }
 
-    pub(super) fn change_mood(&mut self, fault: Fault, scheduler: &mut Scheduler) {
+    pub(super) fn inject_client_fault(&mut self, fault: Fault, scheduler: &mut Scheduler) {
         match fault {
             Fault::Burst => {
                 self.mode.bursting = true;
@@ -609,7 +616,7 @@ impl Clients {
             _ => self.mode.silent = true,
         }
         let span = scheduler.fault_duration();
-        scheduler.until(span, FaultUndo::ClientMode);
+        scheduler.end_fault_after(span, FaultUndo::ClientMode);
     }
 
     /// Schedules the first step of each client.

@@ -1,23 +1,23 @@
-//! Replies to clients: each is checked against the invariants, and recorded.
+//! Replies to clients. Each reply is checked against the invariants and recorded in the history.
 
-use node::{Answer as Told, Failure, NodeId, Reason, RequestTag, id_of};
+use node::{Answer as Response, Failure, NodeId, Reason, RequestTag, id_of};
 
 use super::Clients;
-use crate::check::{Done, Outcome};
+use crate::check::{OperationKind, Outcome};
 use crate::invariants::{EntryEffect, Invariant, Observer, Verdict, clients, ensure, must, violation};
 use crate::registers::{Action, Answer, Register, Registers, Reply, RequestId};
 use crate::world::hosts::Hosts;
 use crate::world::recorder::Recorder;
 use crate::world::scheduler::Scheduler;
-use crate::world::waiter::{Order, Waiter};
+use crate::world::waiter::{Command, Waiter};
 
 impl Clients {
-    /// A member answers one of its clients.
+    /// Handles a member's reply to the request with `tag`.
     pub(in crate::world) fn answered(
         &mut self,
         id: NodeId,
         tag: RequestTag,
-        told: Result<Told, Failure>,
+        response: Result<Response, Failure>,
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
         observer: &Observer,
@@ -25,22 +25,22 @@ impl Clients {
     ) -> Verdict {
         let Some(process) = &mut hosts.host(id).process else { return Ok(()) };
         let waiter = process.waiting.remove(&tag);
-        clients::requests_are_answered_once(id, tag.0, waiter.is_some())?;
+        clients::requests_get_at_most_one_reply(id, tag.0, waiter.is_some())?;
         match waiter {
             Some(Waiter::Request { client, request }) => {
-                self.decided(id, client, request, told, scheduler, hosts, observer, recorder)
+                self.decided(id, client, request, response, scheduler, hosts, observer, recorder)
             }
             Some(Waiter::Read { client, request, register, acknowledged_before }) => {
                 self.all[client].outstanding.remove(&request);
-                if told.is_ok() {
+                if response.is_ok() {
                     self.read_now(id, client, request, register, acknowledged_before, scheduler, hosts, recorder)?;
                 }
                 Ok(())
             }
-            Some(Waiter::Lease { client, lease, asked, kept }) => {
-                self.lease_told(client, lease, asked, kept, &told, recorder)
+            Some(Waiter::Lease { client, lease, sent_at, kept }) => {
+                self.check_lease_reply(client, lease, sent_at, kept, &response, recorder)
             }
-            Some(Waiter::Order(order)) => Self::order_told(order, &told, observer, recorder),
+            Some(Waiter::Command(command)) => Self::check_command_reply(command, &response, observer, recorder),
             None => Ok(()),
         }
     }
@@ -50,7 +50,7 @@ impl Clients {
         id: NodeId,
         client: usize,
         request: RequestId,
-        told: Result<Told, Failure>,
+        response: Result<Response, Failure>,
         scheduler: &mut Scheduler,
         hosts: &Hosts,
         observer: &Observer,
@@ -58,19 +58,20 @@ impl Clients {
     ) -> Verdict {
         self.all[client].outstanding.remove(&request);
         let now = scheduler.now();
-        let outcome = match told {
-            Ok(Told::Decided(bytes)) => {
+        let outcome = match response {
+            Ok(Response::Decided(bytes)) => {
                 let reply = Reply::decode(&bytes).filter(|reply| reply.answer != Answer::Unreadable);
-                let reply =
-                    must(reply.ok_or("unreadable"), Invariant::RepliesCanBeRead, || format!("the one to {request}"))?;
+                let reply = must(reply.ok_or("unreadable"), Invariant::RepliesCanBeDecoded, || {
+                    format!("the one to {request}")
+                })?;
                 self.replied(id, client, request, &reply, scheduler, hosts, observer, recorder)?;
                 Outcome::Replied { revision: reply.revision, answer: reply.answer }
             }
             Ok(other) => {
-                return Err(violation(Invariant::RepliesCanBeRead, format!("{request} was answered {other:?}")));
+                return Err(violation(Invariant::RepliesCanBeDecoded, format!("{request} was answered {other:?}")));
             }
             Err(failure) => {
-                recorder.note_client(client, || format!("{request} failed at {id}: {failure}"));
+                recorder.trace_client(client, || format!("{request} failed at {id}: {failure}"));
                 let breaks = !matches!(failure, Failure::NotApplied(Reason::OverQuota { .. } | Reason::NoSpace { .. }));
                 self.all[client].broken |= breaks && self.all[client].ordered;
                 if self.all[client].holding.is_some_and(|holding| holding.granted_by == request) {
@@ -79,7 +80,7 @@ impl Clients {
                 match failure {
                     Failure::NotApplied(_) => {
                         recorder.coverage().count("requests not applied");
-                        clients::not_applied_is_never_applied(request, observer.ledger().receipt(request))?;
+                        clients::rejected_requests_are_never_applied(request, observer.ledger().receipt(request))?;
                         if breaks { Outcome::NotApplied } else { Outcome::Refused }
                     }
                     Failure::Unknown(_) => {
@@ -89,7 +90,7 @@ impl Clients {
                 }
             }
         };
-        let operation = self.history.operations.get_mut(&request).expect("whatever is asked is remembered");
+        let operation = self.history.operations.get_mut(&request).expect("each request is in the history");
         operation.answered = Some(now);
         operation.outcome = outcome;
         Ok(())
@@ -106,17 +107,17 @@ impl Clients {
         observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
-        recorder.note_client(client, || format!("{request} is answered by {id}: {reply:?}"));
+        recorder.trace_client(client, || format!("{request} is answered by {id}: {reply:?}"));
         clients::replies_are_sent_after_commit(request, reply, observer.ledger())?;
         let published = hosts.published_revision(id);
-        clients::replies_are_applied_where_they_are_given(id, request, reply, published)?;
+        clients::replies_follow_local_apply(id, request, reply, published)?;
         self.acknowledged = self.acknowledged.max(reply.revision);
         recorder.coverage().count(match reply.answer {
             Answer::Done => "requests acknowledged",
             Answer::Refused => "requests refused",
             _ => "reads decided",
         });
-        let Done::Request(action) = self.history.operations[&request].done.clone() else { return Ok(()) };
+        let OperationKind::Request(action) = self.history.operations[&request].done.clone() else { return Ok(()) };
         let now = scheduler.now();
         let this = &mut self.all[client];
         match (action, reply.answer) {
@@ -129,7 +130,7 @@ impl Clients {
             (Action::Grant { .. }, answer) => {
                 if let Some(holding) = this.holding.as_mut().filter(|holding| holding.granted_by == request) {
                     holding.granted = answer == Answer::Done;
-                    holding.keep_at = now + holding.pause;
+                    holding.next_keepalive_at = now + holding.pause;
                     self.rest(client, scheduler);
                 }
             }
@@ -141,7 +142,7 @@ impl Clients {
         Ok(())
     }
 
-    /// The barrier is through: reads what the member has published.
+    /// Completes a read after its barrier, from the member's published state.
     pub(super) fn read_now(
         &mut self,
         id: NodeId,
@@ -157,39 +158,39 @@ impl Clients {
         let Some(process) = &hosts[&id].process else { return Ok(()) };
         let revision = process.published.state.revision();
         let content = Registers::read(&process.published.state, register);
-        clients::reads_after_a_barrier_are_fresh(id, acknowledged_before, revision)?;
+        clients::reads_see_acknowledged_writes(id, acknowledged_before, revision)?;
         recorder.coverage().count("reads answered");
-        recorder.note_client(client, || {
+        recorder.trace_client(client, || {
             format!("{request} reads {content:?} from {register} at {id}, revision {revision}")
         });
         self.acknowledged = self.acknowledged.max(revision);
         self.all[client].known.insert(register, content);
-        let operation = self.history.operations.get_mut(&request).expect("whatever is asked is remembered");
+        let operation = self.history.operations.get_mut(&request).expect("each request is in the history");
         operation.answered = Some(now);
         operation.outcome = Outcome::Replied { revision, answer: Answer::Holds(content) };
         Ok(())
     }
 
-    fn lease_told(
+    fn check_lease_reply(
         &mut self,
         client: usize,
         lease: i64,
-        asked: u64,
+        sent_at: u64,
         kept: bool,
-        told: &Result<Told, Failure>,
+        response: &Result<Response, Failure>,
         recorder: &mut Recorder,
     ) -> Verdict {
-        let Ok(Told::Lease(found)) = told else { return Ok(()) };
-        recorder.coverage().count("lease questions answered");
+        let Ok(Response::Lease(found)) = response else { return Ok(()) };
+        recorder.coverage().count("lease requests answered");
         match found {
             Some(remaining) => {
                 ensure(
                     remaining.ttl_milliseconds <= remaining.granted_milliseconds,
-                    Invariant::LeasesHaveNoMoreThanAll,
+                    Invariant::RemainingTtlNeverExceedsGranted,
                     || format!("lease {lease}: {remaining:?}"),
                 )?;
                 if kept {
-                    self.leases.kept(lease, asked)?;
+                    self.leases.kept(lease, sent_at)?;
                 }
             }
             None => {
@@ -203,8 +204,8 @@ impl Clients {
         Ok(())
     }
 
-    /// When a lease was asked for.
-    fn asked_for(&self, lease: i64) -> u64 {
+    /// The time at which a lease was requested.
+    fn requested_at(&self, lease: i64) -> u64 {
         self.grants.get(&lease).copied().unwrap_or(0)
     }
 
@@ -213,35 +214,40 @@ impl Clients {
         self.leases.jumped(now);
     }
 
-    /// An operator hears what came of an order.
-    fn order_told(order: Order, told: &Result<Told, Failure>, observer: &Observer, recorder: &mut Recorder) -> Verdict {
-        recorder.note("operator", || format!("hears of {order:?}: {told:?}"));
-        match told {
-            Ok(Told::Changed { member }) => {
+    /// Checks the reply to an operator's command.
+    fn check_command_reply(
+        command: Command,
+        response: &Result<Response, Failure>,
+        observer: &Observer,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        recorder.trace("operator", || format!("hears of {command:?}: {response:?}"));
+        match response {
+            Ok(Response::Changed { member }) => {
                 recorder.coverage().count("orders carried out");
                 let ledger = observer.ledger();
                 let now = ledger.membership();
-                let done = match order {
+                let done = match command {
                     // Once an id was used again, every new member has a higher number than its id.
-                    Order::Add(id) => id_of(*member) == id_of(id) && ledger.ever_belonged(*member),
-                    Order::Promote(id) => ledger.ever_belonged(id),
-                    Order::AddAgain(id) => {
+                    Command::Add(id) => id_of(*member) == id_of(id) && ledger.ever_belonged(*member),
+                    Command::Promote(id) => ledger.ever_belonged(id),
+                    Command::AddAgain(id) => {
                         *member != id && id_of(*member) == id_of(id) && ledger.ever_belonged(*member)
                     }
-                    Order::Remove(id) => !now.contains(id),
-                    Order::Lead => false,
+                    Command::Remove(id) => !now.contains(id),
+                    Command::Lead => false,
                 };
-                ensure(done, Invariant::OrdersAreCarriedOut, || {
+                ensure(done, Invariant::AcknowledgedMembershipChangesAreCommitted, || {
                     let voters = &now.voters;
                     let outgoing = &now.outgoing;
-                    format!("{order:?} is said to be carried out, voters are {voters:?}, and half way {outgoing:?}")
+                    format!("{command:?} is said to be carried out, voters are {voters:?}, and half way {outgoing:?}")
                 })
             }
-            Ok(Told::Led { .. }) => {
+            Ok(Response::Led { .. }) => {
                 recorder.coverage().count("transfers carried out");
                 Ok(())
             }
-            Ok(Told::Refused(_)) => {
+            Ok(Response::Refused(_)) => {
                 recorder.coverage().count("orders refused");
                 Ok(())
             }
@@ -262,19 +268,23 @@ impl Clients {
         self.history.refusals.insert(at);
     }
 
-    pub(in crate::world) fn note_deeds(&mut self, deeds: Vec<(u64, EntryEffect)>, recorder: &mut Recorder) -> Verdict {
-        for (proposed, deed) in deeds {
-            match deed {
+    pub(in crate::world) fn record_entry_effects(
+        &mut self,
+        entry_effects: Vec<(u64, EntryEffect)>,
+        recorder: &mut Recorder,
+    ) -> Verdict {
+        for (proposed, effect) in entry_effects {
+            match effect {
                 EntryEffect::Request(_) => recorder.coverage().count("requests done"),
                 EntryEffect::Ended(lease) => self.leases.ended(lease),
                 EntryEffect::Expired(lease) => {
                     recorder.coverage().count("leases expired");
-                    recorder.note("ledger", || format!("lease {lease} ran out"));
+                    recorder.trace("ledger", || format!("lease {lease} ran out"));
                     self.leases.expired(lease, proposed)?;
                 }
                 EntryEffect::Granted { lease, ttl_milliseconds } => {
-                    // The grant was asked for before it was proposed; its client's own time is noted when it is told.
-                    self.leases.granted(lease, ttl_milliseconds, self.asked_for(lease));
+                    // For the client, the TTL begins when it sends the request, which is before the proposal.
+                    self.leases.granted(lease, ttl_milliseconds, self.requested_at(lease));
                 }
             }
         }

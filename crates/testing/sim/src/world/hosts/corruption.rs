@@ -1,8 +1,8 @@
-//! Disks that change, lose or hold back what was written to them, and the scrub that looks for it while members run.
+//! Tracking of corrupted disks, and the *scrub*: a member's periodic check of its files.
 //!
-//! The budget: one member's disk is harmed at a time, of three voters at least, while nobody is lost and no membership is
-//! changing. What one disk forgets, a majority of others still holds: more than that no ensemble can promise to survive.
-//! Which bytes are wrong the disks in memory know themselves (`log::memory`); no member is asked.
+//! At most one disk is corrupted at a time. That needs at least three voters, no lost member and no membership change
+//! in progress. No ensemble can promise to survive more. The in-memory disks (`log::memory`) track the wrong bytes
+//! themselves, so the checks do not rely on a member's report.
 
 use node::{Corruption, Event, NodeId, ScrubRound, ScrubStep};
 use raft::LogId;
@@ -16,27 +16,29 @@ use crate::world::recorder::Recorder;
 use crate::world::scheduler::Scheduler;
 use crate::world::waiter::Waiter;
 
-/// How often the scrub looks whether a damaged segment is gone, in nanoseconds: as its thread does.
-const LOOK_AGAIN: u64 = SECOND;
+/// The interval at which the scrub checks whether a damaged segment is purged, in nanoseconds, as in the real thread.
+const RECHECK_EVERY: u64 = SECOND;
 
-/// How long a piece takes to read, in nanoseconds, at most.
+/// The longest time for one read of the scrub, in nanoseconds.
 const PIECE_TAKES: u64 = 20 * MILLISECOND;
 
-/// So many voters there must be for one of them to be harmed.
+/// The smallest number of voters at which a disk may be corrupted.
 const VOTERS_MIN: usize = 3;
 
 impl Hosts {
-    /// Whether any disk is harmed, or its member has not got back yet what it lost.
-    pub(in crate::world) fn anybody_harmed(&self) -> bool {
-        self.values().any(|host| host.present && host.harmed.is_some())
+    /// Whether any disk is corrupted, or its member still lacks data that it lost.
+    pub(in crate::world) fn any_disk_corrupted(&self) -> bool {
+        self.values().any(|host| host.present && host.corrupted.is_some())
     }
 
-    /// Whether this member's disk may be harmed now.
-    pub(in crate::world) fn may_be_harmed(&self, id: NodeId, observer: &Observer) -> bool {
+    /// Whether the limits in this module's head allow the corruption of this member's disk now.
+    pub(in crate::world) fn may_be_corrupted(&self, id: NodeId, observer: &Observer) -> bool {
         let membership = observer.ledger().membership();
         let there = |member: &NodeId| self[member].present;
         let waits = |host: &Host| {
-            host.process.iter().any(|process| process.waiting.values().any(|waiter| matches!(waiter, Waiter::Order(_))))
+            host.process
+                .iter()
+                .any(|process| process.waiting.values().any(|waiter| matches!(waiter, Waiter::Command(_))))
         };
         let changes = self.ids().iter().any(|id| observer.view(*id).log.membership() != membership);
         membership.contains(id)
@@ -45,12 +47,12 @@ impl Hosts {
             && membership.members().iter().all(there)
             && !changes
             && !self.values().any(waits)
-            && !self.anybody_harmed()
+            && !self.any_disk_corrupted()
             && self[&id].damaged.is_none()
     }
 
-    /// What was to go wrong with a disk and did not does so no more, and sectors can be read again, or are replaced.
-    pub(in crate::world) fn end_harm(
+    /// Cancels a disk's pending faults. Unreadable sectors become readable again, with their old content or with zeros.
+    pub(in crate::world) fn end_disk_faults(
         &mut self,
         id: NodeId,
         scheduler: &Scheduler,
@@ -58,15 +60,15 @@ impl Hosts {
         recorder: &mut Recorder,
     ) {
         let host = self.host(id);
-        let as_zeros = host.chance.percent(50);
-        host.disk.find_sectors(as_zeros);
+        let as_zeros = host.rng.percent(50);
+        host.disk.restore_sectors(as_zeros);
         host.disk.fail_nothing();
         host.read_fails = false;
-        self.look_whether_whole(id, scheduler, observer, recorder);
+        self.update_repair_state(id, scheduler, observer, recorder);
     }
 
-    /// A harmed disk is whole again once none of its bytes is wrong and its member has everything back.
-    pub(in crate::world) fn look_whether_whole(
+    /// Marks a corrupted disk as repaired once no byte is wrong and its member has all lost data again.
+    pub(in crate::world) fn update_repair_state(
         &mut self,
         id: NodeId,
         scheduler: &Scheduler,
@@ -74,25 +76,31 @@ impl Hosts {
         recorder: &mut Recorder,
     ) {
         let now = scheduler.now();
-        let owes = observer.view(id).owed.is_some();
+        let lacks_entries = observer.view(id).must_recover_to.is_some();
         let host = self.host(id);
-        let Some(since) = host.harmed else { return };
+        let Some(since) = host.corrupted else { return };
         let waits = host.process.as_ref().is_some_and(|process| match &process.scrub {
             Scrub::Resting => false,
-            // What it found it still has to tell, even if it could be read again by now.
+            // The scrub still reports the damage that it found, even if the file is readable again.
             Scrub::Reading(round) => round.has_found_damage(),
             Scrub::Waiting(_) => true,
         });
-        if owes || waits || host.unsettled || host.unsaved || host.read_fails || !host.disk.is_whole() {
+        if lacks_entries
+            || waits
+            || host.start_interrupted
+            || host.lacks_snapshot
+            || host.read_fails
+            || !host.disk.is_intact()
+        {
             return;
         }
-        host.harmed = None;
-        recorder.coverage().count("harmed disks whole again");
-        recorder.coverage().greatest("most seconds until a harmed disk was whole", (now - since) / SECOND);
-        recorder.note_of(id, || "its disk is whole".into());
+        host.corrupted = None;
+        recorder.coverage().count("corrupted disks repaired");
+        recorder.coverage().greatest("most seconds until a corrupted disk was repaired", (now - since) / SECOND);
+        recorder.trace_member(id, || "its disk is whole".into());
     }
 
-    /// A start failed on a harmed disk: whether that is what a member should do. It is tried again.
+    /// Checks a failed start on a corrupted disk. Only a read error excuses the failure.
     pub(in crate::world) fn start_refused(&mut self, id: NodeId, why: &str, recorder: &mut Recorder) -> Verdict {
         let host = self.host(id);
         let unreadable = host.disk.unreadable();
@@ -100,26 +108,26 @@ impl Hosts {
         if std::mem::take(&mut host.read_fails) {
             host.disk.fail_nothing();
         }
-        must(if excused { Ok(()) } else { Err(why) }, Invariant::MembersStartAgain, || id.to_string())?;
+        must(if excused { Ok(()) } else { Err(why) }, Invariant::MembersCanRestart, || id.to_string())?;
         recorder.coverage().count("starts that could not read");
-        recorder.note_of(id, || format!("cannot start: {why}"));
+        recorder.trace_member(id, || format!("cannot start: {why}"));
         corruption::failed_reads_name_their_file(id, why)
     }
 
-    /// What a start said about its disk.
-    pub(in crate::world) fn start_told(
+    /// Checks the damage that recovery found, and reports it to the member.
+    pub(in crate::world) fn report_findings(
         &mut self,
         id: NodeId,
         missing: Option<LogId>,
         findings: Vec<String>,
-        harmed: bool,
+        corrupted: bool,
         recorder: &mut Recorder,
     ) -> Verdict {
-        corruption::whole_disks_raise_no_alarm(id, harmed, &findings)?;
+        corruption::intact_disks_report_no_damage(id, corrupted, &findings)?;
         recorder.coverage().count_if(!findings.is_empty(), "starts that found damage");
         recorder.coverage().count_if(missing.is_some(), "starts without something acknowledged");
         for what in findings {
-            recorder.note_of(id, || format!("finds: {what}"));
+            recorder.trace_member(id, || format!("finds: {what}"));
             self.host(id).post(Event::DamageFound { what });
         }
         Ok(())
@@ -129,18 +137,18 @@ impl Hosts {
         u64::try_from(plan.limits.scrub_interval.as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// The scrub of a process that has just started begins after a while.
-    pub(in crate::world) fn scrub_in_time(&self, id: NodeId, scheduler: &mut Scheduler, plan: &Plan) {
-        let life = self[&id].life;
+    /// Schedules the first scrub of a new process.
+    pub(in crate::world) fn schedule_scrub(&self, id: NodeId, scheduler: &mut Scheduler, plan: &Plan) {
+        let incarnation = self[&id].incarnation;
         let wait = Self::scrub_interval(plan);
-        scheduler.after(wait, Action::Scrub { id, life });
+        scheduler.after(wait, Action::Scrub { id, incarnation });
     }
 
-    /// The scrub does its next thing.
+    /// Runs one step of a member's scrub.
     pub(in crate::world) fn scrub(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         scheduler: &mut Scheduler,
         observer: &Observer,
         recorder: &mut Recorder,
@@ -148,13 +156,13 @@ impl Hosts {
     ) -> Verdict {
         let interval = Self::scrub_interval(plan);
         let host = self.host(id);
-        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
+        let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) else { return Ok(()) };
         if let Some(since) = host.paused {
-            let wait = LOOK_AGAIN.max(scheduler.now() - since);
-            scheduler.after(wait, Action::Scrub { id, life });
+            let wait = RECHECK_EVERY.max(scheduler.now() - since);
+            scheduler.after(wait, Action::Scrub { id, incarnation });
             return Ok(());
         }
-        let mut heard = Vec::new();
+        let mut events = Vec::new();
         let wait = match &mut process.scrub {
             Scrub::Resting => {
                 // A defragmentation may come at any time, and must change nothing.
@@ -164,54 +172,54 @@ impl Hosts {
                 0
             }
             Scrub::Reading(round) => match round.step() {
-                ScrubStep::Read(_) => host.chance.below(PIECE_TAKES),
+                ScrubStep::Read(_) => host.rng.below(PIECE_TAKES),
                 ScrubStep::Snapshot { file, problem } => {
                     let what = format!("{file}: {problem}");
                     if host.disk.set_aside(&file, problem).is_ok() {
-                        host.unsaved = true;
-                        heard.push(Event::CorruptionFound(Corruption::Snapshot { file, what }));
+                        host.lacks_snapshot = true;
+                        events.push(Event::CorruptionFound(Corruption::Snapshot { file, what }));
                     }
                     0
                 }
-                ScrubStep::Over(told, damaged) => {
-                    heard.push(told);
+                ScrubStep::Over(report, damaged) => {
+                    events.push(report);
                     process.scrub = if damaged.is_empty() { Scrub::Resting } else { Scrub::Waiting(damaged) };
                     if matches!(process.scrub, Scrub::Resting) { interval } else { 0 }
                 }
             },
             Scrub::Waiting(damaged) => {
                 let mut log = host.disk.handles()[0].clone();
-                heard.extend(damaged.look(&mut log).unwrap_or_default());
-                heard.extend(damaged.due_events());
+                events.extend(damaged.look(&mut log).unwrap_or_default());
+                events.extend(damaged.due_events());
                 if damaged.is_empty() {
                     process.scrub = Scrub::Resting;
                     interval
                 } else {
-                    LOOK_AGAIN
+                    RECHECK_EVERY
                 }
             }
         };
-        scheduler.after(wait, Action::Scrub { id, life });
-        self.scrub_heard(id, heard, scheduler, observer, recorder)
+        scheduler.after(wait, Action::Scrub { id, incarnation });
+        self.report_scrub_events(id, events, scheduler, observer, recorder)
     }
 
-    fn scrub_heard(
+    fn report_scrub_events(
         &mut self,
         id: NodeId,
-        heard: Vec<Event>,
+        events: Vec<Event>,
         scheduler: &mut Scheduler,
         observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
-        for event in heard {
+        for event in events {
             match &event {
                 Event::CorruptionFound(rot) => {
                     let (Corruption::Segment { what, .. } | Corruption::Snapshot { what, .. }) = rot;
-                    let harmed = self[&id].harmed.is_some();
-                    corruption::whole_disks_raise_no_alarm(id, harmed, std::slice::from_ref(what))?;
+                    let corrupted = self[&id].corrupted.is_some();
+                    corruption::intact_disks_report_no_damage(id, corrupted, std::slice::from_ref(what))?;
                     recorder.coverage().count("damage found by the scrub");
-                    let told = what.clone();
-                    recorder.note_of(id, || format!("the scrub finds: {told}"));
+                    let report = what.clone();
+                    recorder.trace_member(id, || format!("the scrub finds: {report}"));
                 }
                 Event::CorruptionGone { .. } => recorder.coverage().count("damaged segments let go"),
                 _ => recorder.coverage().count("rounds of the scrub"),
@@ -219,7 +227,7 @@ impl Hosts {
             self.host(id).post(event);
             self.wake(id, scheduler);
         }
-        self.look_whether_whole(id, scheduler, observer, recorder);
+        self.update_repair_state(id, scheduler, observer, recorder);
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes that change under way or in memory: what must be noticed, and by whom.
+//! Bit flips in a member's in-memory state. Members must detect them by comparing state hashes.
 
 use node::NodeId;
 
@@ -7,11 +7,11 @@ use crate::invariants::Observer;
 use crate::world::recorder::Recorder;
 use crate::world::scheduler::Scheduler;
 
-/// From how many voters on a majority can tell who is wrong.
-const JUDGES: usize = 3;
+/// The smallest number of voters at which a majority can identify the wrong state.
+const VOTERS_TO_OUTVOTE: usize = 3;
 
 impl Hosts {
-    /// One bit of a member's state changes, the leader's or a follower's: all it knows else is right.
+    /// Flips one bit in the state of a random member, unless a state is already damaged.
     pub(in crate::world) fn flip_a_bit(
         &mut self,
         scheduler: &mut Scheduler,
@@ -20,7 +20,7 @@ impl Hosts {
     ) {
         let Some(leader) = self.leader(observer) else { return };
         let sound = self.values().all(|host| host.damaged.is_none());
-        let judged = observer.voter_count() >= JUDGES;
+        let judged = observer.voter_count() >= VOTERS_TO_OUTVOTE;
         let runs = |id: &NodeId| self[id].process.is_some() && self[id].paused.is_none();
         let hit = |id: &NodeId| runs(id) && (*id != leader || judged);
         let running: Vec<NodeId> = observer.members().into_iter().filter(hit).collect();
@@ -30,7 +30,7 @@ impl Hosts {
         }
     }
 
-    /// One bit of this member's receipts changes, which no client reads. False if there is none yet.
+    /// Flips one bit in the table of receipts, which no client reads. Returns false if no bit was flipped.
     fn damage(&mut self, id: NodeId, scheduler: &mut Scheduler, recorder: &mut Recorder) -> bool {
         let now = scheduler.now();
         let bit = scheduler.rng().position(64);
@@ -40,12 +40,12 @@ impl Hosts {
         if flipped {
             host.damaged = Some(now);
             recorder.coverage().count("bits flipped in memory");
-            recorder.note_of(id, || "one bit of its state changes".into());
+            recorder.trace_member(id, || "one bit of its state changes".into());
         }
         flipped
     }
 
-    /// A member stops because its state is not the leader's: what was done to it was noticed.
+    /// Counts a flipped bit as detected, after its member stopped with a fatal error.
     pub(in crate::world) fn noticed(&mut self, id: NodeId, scheduler: &Scheduler, recorder: &mut Recorder) {
         let now = scheduler.now();
         if let Some(since) = self.host(id).damaged.take() {
@@ -56,7 +56,7 @@ impl Hosts {
         }
     }
 
-    /// What was wrong was written over before anybody could compare: the state is as it should be again.
+    /// Clears the mark of damage if a write replaced the damaged row before the members compared hashes.
     pub(in crate::world) fn written_over(&mut self, id: NodeId, observer: &Observer, recorder: &mut Recorder) {
         let host = &self[&id];
         let (Some(_), Some(process)) = (host.damaged, &host.process) else { return };
@@ -67,9 +67,10 @@ impl Hosts {
         }
     }
 
-    /// Of two voters that differ the leader counts as right. A damaged one among so few ends before it leads.
-    pub(in crate::world) fn spare_others(&mut self, id: NodeId, observer: &Observer) -> bool {
-        observer.voter_count() < JUDGES && self[&id].damaged.is_some() && observer.view(id).leads.is_some()
+    /// Whether this member leads with a damaged state and too few voters to be outvoted. The caller must kill it, or
+    /// the follower would adopt the damaged state.
+    pub(in crate::world) fn would_spread_damage(&mut self, id: NodeId, observer: &Observer) -> bool {
+        observer.voter_count() < VOTERS_TO_OUTVOTE && self[&id].damaged.is_some() && observer.view(id).leads.is_some()
     }
 }
 

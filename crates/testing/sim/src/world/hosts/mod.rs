@@ -1,4 +1,6 @@
-//! Machines, and the processes that run on them, die and are started again.
+//! Hosts: the simulated machines, each with a clock, a disk and at most one member process.
+//!
+//! A *turn* is one iteration of a member's event loop. An *incarnation* is the number of a process on its host.
 
 mod corruption;
 mod damage;
@@ -21,30 +23,30 @@ use state::LeaseId;
 use super::action::Action;
 use super::recorder::Recorder;
 use super::scheduler::Scheduler;
-use super::waiter::{Order, Waiter};
+use super::waiter::{Command, Waiter};
 use crate::clock::{MICROSECOND, MILLISECOND, SECOND, VirtualClock};
 use crate::disk::{Disk, Written};
 use crate::invariants::{Observer, Verdict};
 use crate::plan::Plan;
 use crate::rng::Rng;
 
-/// How long a process that ended stays away, in nanoseconds: least and most.
+/// The shortest and the longest time until a process restarts, in nanoseconds.
 pub(super) const DOWNTIME: (u64, u64) = (10 * MILLISECOND, 3 * SECOND);
 
-/// After so long without a sign of life a peer gives a connection up, in nanoseconds: a machine that vanished closes
-/// nothing.
+/// A peer closes a connection after this time without a keepalive, in nanoseconds. A machine that loses power closes
+/// nothing itself.
 pub(super) const SILENCE_MAX: u64 = 4 * SECOND;
 
-/// How often a log whose disk was full looks for room, in nanoseconds.
+/// The interval at which a log retries a full disk, in nanoseconds.
 const RETRY_FULL_DISK_EVERY: u64 = 250 * MILLISECOND;
 
-/// How far a member's scrub is.
+/// The state of a member's scrub, the periodic check of its files.
 pub(super) enum Scrub {
-    /// It rests.
+    /// Waits for the next round.
     Resting,
-    /// It reads.
+    /// Reads the files.
     Reading(Box<ScrubRound<log::memory::MemoryStorage>>),
-    /// It waits until what is damaged is gone.
+    /// Waits until the damaged segments are purged.
     Waiting(DamagedSegments),
 }
 
@@ -53,80 +55,79 @@ pub(super) struct Host {
     pub(super) options: Options,
     pub(super) clock: VirtualClock,
     pub(super) disk: Disk,
-    pub(super) chance: Rng,
-    /// Counts its processes.
-    pub(super) life: u64,
+    pub(super) rng: Rng,
+    /// Rises whenever a process ends. Actions for an earlier incarnation are ignored.
+    pub(super) incarnation: u64,
     pub(super) process: Option<Process>,
-    /// Since when its process stands still.
+    /// The time at which the process was paused.
     pub(super) paused: Option<u64>,
-    /// How much later than usual its turns come at most, in nanoseconds.
+    /// The longest extra delay of a turn, in nanoseconds.
     pub(super) sluggish: u64,
-    /// How much longer than usual its syncs take at most, in nanoseconds.
+    /// The longest extra delay of a sync, in nanoseconds.
     pub(super) slow_sync: u64,
-    /// The next sync takes this much longer, in nanoseconds.
+    /// An extra delay of the next sync only, in nanoseconds.
     pub(super) stuck_sync: u64,
-    /// There is no room on the disk.
     pub(super) disk_full: bool,
-    /// It is in use: a member, or about to be one, or not told yet that it is none any more.
+    /// The host is in use: it is a member, is being added, or has not learned of its removal yet.
     pub(super) present: bool,
-    /// It was a member, and never will be again.
+    /// The member was removed or lost for good.
     pub(super) gone: bool,
-    /// What it stored as a member is still there.
+    /// The removed member's disk still exists.
     pub(super) kept: bool,
-    /// Since when a bit of its process's state is wrong.
+    /// The time at which a bit of the in-memory state was flipped.
     pub(super) damaged: Option<u64>,
-    /// The snapshot that it writes began while a bit was wrong.
+    /// The snapshot in progress began while a bit was flipped.
     pub(super) saves_damage: bool,
-    /// Since when its disk is harmed, or its member without something that it lost.
-    pub(super) harmed: Option<u64>,
-    /// The next read of its disk is to fail.
+    /// The time at which the disk was corrupted. Cleared once the disk and the lost data are repaired.
+    pub(super) corrupted: Option<u64>,
+    /// The next read of the disk fails.
     pub(super) read_fails: bool,
-    /// A start on its harmed disk was interrupted.
-    pub(super) unsettled: bool,
-    /// A damaged snapshot was set aside, and none has taken its place.
-    pub(super) unsaved: bool,
+    /// A start on the corrupted disk was interrupted.
+    pub(super) start_interrupted: bool,
+    /// A damaged snapshot was set aside, and no new snapshot has replaced it yet.
+    pub(super) lacks_snapshot: bool,
     /// The next process is killed while it starts.
     pub(super) killed_in_start: bool,
-    /// The newest version of the peer protocol that its program speaks.
+    /// The newest version of the peer protocol that the installed program supports.
     pub(super) peer_version: u16,
 }
 
-/// One process.
+/// A running member, with the state that the real `node` crate keeps around it.
 pub(super) struct Process {
     pub(super) member: Member,
     pub(super) inbox: Vec<Event>,
     pub(super) touched: BTreeSet<LeaseId>,
-    /// When its next turn is due, and the mark of that turn.
+    /// The due time and the token of the next turn.
     pub(super) turn: Option<(u64, u64)>,
     pub(super) turns: u64,
-    /// Until then it applies what it was given in its last turn.
+    /// No turn begins before this time, because the member still applies the entries of its last turn.
     pub(super) busy_until: u64,
     pub(super) published: Published,
     pub(super) hub: Arc<Hub>,
-    /// Its hub is about to hear of what was published.
+    /// A dispatch of the published state to the watch hub is scheduled.
     pub(super) dispatching: bool,
-    /// With whom it is to be connected; as its options say before it said so.
+    /// The peers that the member last reported. While this is `None`, the list in the options applies.
     pub(super) peers: Option<Peers>,
-    /// The connections that it knows of.
+    /// The generation of each connection that the process knows of.
     pub(super) links: BTreeMap<NodeId, u64>,
-    /// Messages that came on a connection that it does not know of yet, with the number of that connection.
+    /// Messages on connections that the process does not know of yet, each with its sender and generation.
     pub(super) early: Vec<(NodeId, u64, PeerMessage)>,
     pub(super) waiting: BTreeMap<RequestTag, Waiter>,
     pub(super) next_tag: u64,
     pub(super) log_failed: bool,
-    /// A read of its harmed log has failed.
+    /// A read of the corrupted log has failed.
     pub(super) read_failed: bool,
     pub(super) scrub: Scrub,
-    /// The beginning of a snapshot whose connection broke.
+    /// The received part of an incoming snapshot. It survives a broken connection.
     pub(super) partial: Option<PartialSnapshot<IncomingSnapshot<MemoryFile>>>,
-    /// What it was told of a full disk.
+    /// The lack of disk space that was last reported to the member.
     pub(super) shortage: Option<DiskShortage>,
-    /// It will be looked whether there is room.
-    pub(super) looks_for_room: bool,
+    /// A retry of the full disk is scheduled.
+    pub(super) retry_scheduled: bool,
 }
 
 impl Host {
-    pub(super) fn new(id: NodeId, plan: &Plan, chance: Rng) -> Host {
+    pub(super) fn new(id: NodeId, plan: &Plan, rng: Rng) -> Host {
         let founds = id.0 <= plan.members;
         let options = Options {
             ensemble: "simulated".into(),
@@ -143,8 +144,8 @@ impl Host {
             options,
             clock: VirtualClock::new(),
             disk: Disk::new(plan.limits.segment_bytes, plan.sabotage),
-            chance,
-            life: 0,
+            rng,
+            incarnation: 0,
             process: None,
             paused: None,
             sluggish: 0,
@@ -158,24 +159,24 @@ impl Host {
             kept: false,
             damaged: None,
             saves_damage: false,
-            harmed: None,
+            corrupted: None,
             read_fails: false,
-            unsettled: false,
-            unsaved: false,
+            start_interrupted: false,
+            lacks_snapshot: false,
         }
     }
 
-    /// What its program tells of itself.
+    /// The release that the program reports in the handshake.
     pub(super) fn release(&self, protocols: &[Arc<dyn Protocol>]) -> Release {
         if self.peer_version == FIRST_VERSION { Release::first() } else { Release::own(protocols, self.peer_version) }
     }
 
-    /// Whether it waits to be a member.
+    /// Whether the host is available for a new member.
     pub(super) fn is_spare(&self) -> bool {
         !self.present && !self.gone
     }
 
-    /// Hands an event to the process, if there is one.
+    /// Queues an event for the process. Returns false if no process runs.
     pub(super) fn post(&mut self, event: Event) -> bool {
         let Some(process) = &mut self.process else { return false };
         process.inbox.push(event);
@@ -233,7 +234,7 @@ impl Hosts {
         self.iter().filter(|(_, host)| host.present).map(|(&id, _)| id).collect()
     }
 
-    /// A process stands still for so long.
+    /// Suspends a process, as `SIGSTOP` does.
     pub(super) fn pause(&mut self, id: NodeId, nanoseconds: u64, scheduler: &mut Scheduler, recorder: &mut Recorder) {
         let now = scheduler.now();
         let host = self.host(id);
@@ -241,10 +242,10 @@ impl Hosts {
             return;
         }
         host.paused = Some(now);
-        recorder.note_of(id, || format!("stands still for {} ms", nanoseconds / MILLISECOND));
+        recorder.trace_member(id, || format!("stands still for {} ms", nanoseconds / MILLISECOND));
         scheduler.after(nanoseconds, Action::Resume { id, since: now });
         for peer in self.ids().into_iter().filter(|&peer| peer != id) {
-            scheduler.after(SILENCE_MAX, Action::Silent { way: (id, peer), since: now });
+            scheduler.after(SILENCE_MAX, Action::Silent { direction: (id, peer), since: now });
         }
     }
 
@@ -254,29 +255,29 @@ impl Hosts {
             return;
         }
         host.paused = None;
-        recorder.note_of(id, || "goes on".into());
+        recorder.trace_member(id, || "goes on".into());
         self.wake(id, scheduler);
         self.begin_write(id, scheduler);
     }
 
-    /// An orderly stop: hand over first, then answer everybody, then end.
+    /// Begins a graceful stop: the member hands over its leadership, then replies to all clients, and then exits.
     pub(super) fn stop(&mut self, id: NodeId, scheduler: &mut Scheduler) {
         let host = self.host(id);
-        let life = host.life;
+        let incarnation = host.incarnation;
         host.post(Event::Resign);
-        let grace = host.chance.between(10 * MILLISECOND, SECOND);
+        let grace = host.rng.between(10 * MILLISECOND, SECOND);
         self.wake(id, scheduler);
-        scheduler.after(grace, Action::Stop { id, life });
+        scheduler.after(grace, Action::Stop { id, incarnation });
     }
 
-    pub(super) fn finish_stop(&mut self, id: NodeId, life: u64, scheduler: &mut Scheduler) {
+    pub(super) fn finish_stop(&mut self, id: NodeId, incarnation: u64, scheduler: &mut Scheduler) {
         let host = self.host(id);
-        if host.life == life && host.paused.is_none() && host.post(Event::Stop) {
+        if host.incarnation == incarnation && host.paused.is_none() && host.post(Event::Stop) {
             self.wake(id, scheduler);
         }
     }
 
-    /// Lets the log writer begin with what waits.
+    /// Starts the queued log writes if the log writer is idle, and schedules their completion.
     pub(super) fn begin_write(&mut self, id: NodeId, scheduler: &mut Scheduler) {
         let sync = self.sync_time;
         let host = self.host(id);
@@ -287,26 +288,26 @@ impl Hosts {
         if !began {
             return;
         }
-        let slow = host.chance.below(host.slow_sync + 1) + std::mem::take(&mut host.stuck_sync);
-        let takes = host.chance.between(sync.0, sync.1) + slow;
-        let life = host.life;
+        let slow = host.rng.below(host.slow_sync + 1) + std::mem::take(&mut host.stuck_sync);
+        let takes = host.rng.between(sync.0, sync.1) + slow;
+        let incarnation = host.incarnation;
         if let Some(ticket) = lie {
             host.post(Event::Written(ticket));
             self.wake(id, scheduler);
         }
-        scheduler.after(takes, Action::Synced { id, life });
+        scheduler.after(takes, Action::Synced { id, incarnation });
     }
 
     pub(super) fn synced(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         scheduler: &mut Scheduler,
         observer: &mut Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
         let host = self.host(id);
-        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
+        let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) else { return Ok(()) };
         match host.disk.finish() {
             Written::Durable(ticket, writes, purge_error) => {
                 recorder.coverage().count("syncs");
@@ -324,28 +325,28 @@ impl Hosts {
                 process.inbox.push(Event::LogFailed { why });
             }
         }
-        self.tell_of_room(id, scheduler, recorder);
+        self.report_disk_space(id, scheduler, recorder);
         self.wake(id, scheduler);
         self.begin_write(id, scheduler);
         Ok(())
     }
 
-    /// A log whose disk was full looks whether there is room by now, and goes on with what waits.
+    /// Checks whether a full disk has space again, and resumes the blocked writes.
     pub(super) fn retry_full_disk(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         scheduler: &mut Scheduler,
         observer: &mut Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
         let host = self.host(id);
-        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return Ok(()) };
-        process.looks_for_room = false;
+        let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) else { return Ok(()) };
+        process.retry_scheduled = false;
         let waits = process.shortage.as_ref().is_some_and(|shortage| shortage.waits);
         if host.paused.is_none() && !process.log_failed {
             match host.disk.retry_full_disk() {
-                Ok(()) if waits => self.synced(id, life, scheduler, observer, recorder)?,
+                Ok(()) if waits => self.synced(id, incarnation, scheduler, observer, recorder)?,
                 Ok(()) => {}
                 Err(why) => {
                     process.log_failed = true;
@@ -354,12 +355,12 @@ impl Hosts {
                 }
             }
         }
-        self.tell_of_room(id, scheduler, recorder);
+        self.report_disk_space(id, scheduler, recorder);
         Ok(())
     }
 
-    /// What the log knows of a full disk reaches the member, and as long as it is full it will look for room.
-    pub(super) fn tell_of_room(&mut self, id: NodeId, scheduler: &mut Scheduler, recorder: &mut Recorder) {
+    /// Reports a change in the lack of disk space to the member. Schedules a retry while the disk is full.
+    pub(super) fn report_disk_space(&mut self, id: NodeId, scheduler: &mut Scheduler, recorder: &mut Recorder) {
         let host = self.host(id);
         let Some(process) = host.process.as_mut() else { return };
         let shortage = host.disk.shortage();
@@ -369,25 +370,25 @@ impl Hosts {
             process.shortage.clone_from(&shortage);
             process.inbox.push(Event::DiskShort(shortage.clone()));
         }
-        let looks = is_full && !std::mem::replace(&mut process.looks_for_room, is_full);
-        let life = host.life;
+        let schedules_retry = is_full && !std::mem::replace(&mut process.retry_scheduled, is_full);
+        let incarnation = host.incarnation;
         recorder.coverage().count_if(is_full && !was_full, "disks found full");
         recorder.coverage().count_if(was_full && !is_full, "disks with room again");
         recorder.coverage().count_if(shortage.is_some_and(|shortage| shortage.waits), "writes that waited for room");
-        if looks {
-            scheduler.after(RETRY_FULL_DISK_EVERY, Action::RetryFullDisk { id, life });
+        if schedules_retry {
+            scheduler.after(RETRY_FULL_DISK_EVERY, Action::RetryFullDisk { id, incarnation });
         }
     }
 
-    /// Sees to it that a process has a turn soon.
+    /// Ensures that the process has a turn soon.
     pub(super) fn wake(&mut self, id: NodeId, scheduler: &mut Scheduler) {
         let usual = self.turn_delay;
         let host = self.host(id);
-        let wait = MICROSECOND + host.chance.below(usual + 1) + host.chance.below(host.sluggish + 1);
+        let wait = MICROSECOND + host.rng.below(usual + 1) + host.rng.below(host.sluggish + 1);
         self.turn_in(id, wait, scheduler);
     }
 
-    /// Sees to it that a process has a turn in so many nanoseconds at the latest.
+    /// Ensures that the process has a turn within `wait` nanoseconds, or as soon as it is no longer busy.
     fn turn_in(&mut self, id: NodeId, wait: u64, scheduler: &mut Scheduler) {
         let due = scheduler.now().saturating_add(wait);
         let host = self.host(id);
@@ -397,8 +398,8 @@ impl Hosts {
             return;
         }
         process.turns += 1;
-        // Marks of different lives differ, so that a turn of a dead process is nobody's.
-        let token = host.life << 32 | process.turns;
+        // The token includes the incarnation, so that a new process ignores the turns of its predecessor.
+        let token = host.incarnation << 32 | process.turns;
         process.turn = Some((due, token));
         scheduler.at(due, Action::Turn { id, token });
     }
@@ -407,56 +408,56 @@ impl Hosts {
         self[&id].process.as_ref().map_or(0, |process| process.published.state.revision())
     }
 
-    /// Who leads, if anybody does: the leader of the latest term.
+    /// The leader with the highest term, if any member leads.
     pub(super) fn leader(&self, observer: &Observer) -> Option<NodeId> {
         let led = |id: NodeId| observer.view(id).leads.map(|term| (term, id));
         self.ids().into_iter().filter_map(led).max().map(|(_, id)| id)
     }
 
-    pub(super) fn anybody(&self, scheduler: &mut Scheduler) -> NodeId {
+    pub(super) fn random_host(&self, scheduler: &mut Scheduler) -> NodeId {
         let ids = self.ids();
         scheduler.rng().pick(&ids).expect("there are members")
     }
 
-    /// The leader, or anybody if there is none.
-    pub(super) fn leader_or_anybody(&self, scheduler: &mut Scheduler, observer: &Observer) -> NodeId {
-        self.leader(observer).unwrap_or_else(|| self.anybody(scheduler))
+    /// The leader, or a random host if there is no leader.
+    pub(super) fn leader_or_random_host(&self, scheduler: &mut Scheduler, observer: &Observer) -> NodeId {
+        self.leader(observer).unwrap_or_else(|| self.random_host(scheduler))
     }
 
-    /// Somebody who writes just now, or anybody.
-    pub(super) fn writer_or_anybody(&self, scheduler: &mut Scheduler) -> NodeId {
+    /// A random host with a write in progress, or else any host.
+    pub(super) fn writer_or_random_host(&self, scheduler: &mut Scheduler) -> NodeId {
         let writing: Vec<NodeId> = self.ids().into_iter().filter(|id| self[id].disk.is_busy()).collect();
-        scheduler.rng().pick(&writing).unwrap_or_else(|| self.anybody(scheduler))
+        scheduler.rng().pick(&writing).unwrap_or_else(|| self.random_host(scheduler))
     }
 
-    /// There is room on a disk again.
-    pub(super) fn empty_disk(&mut self, id: NodeId) {
+    /// Lifts the capacity limit of a disk.
+    pub(super) fn free_disk_space(&mut self, id: NodeId) {
         let host = self.host(id);
         host.disk.set_room(None);
         host.disk_full = false;
     }
 
-    pub(super) fn tell_of_connection(
+    pub(super) fn report_connection(
         &self,
         id: NodeId,
         peer: NodeId,
         generation: u64,
-        stands: bool,
+        is_open: bool,
         wait: u64,
         scheduler: &mut Scheduler,
     ) {
-        let life = self[&id].life;
-        scheduler.after(wait, Action::Learn { id, life, peer, generation, stands });
+        let incarnation = self[&id].incarnation;
+        scheduler.after(wait, Action::Learn { id, incarnation, peer, generation, is_open });
     }
 
-    /// Whether an operator waits for a change, of which no log need tell yet.
-    pub(super) fn is_order_under_way(&self) -> bool {
+    /// Whether an operator waits for a membership change. The change may not be in any log yet.
+    pub(super) fn is_membership_command_pending(&self) -> bool {
         let mut processes = self.values().filter_map(|host| host.process.as_ref());
-        let change = |waiter: &Waiter| matches!(waiter, Waiter::Order(order) if *order != Order::Lead);
+        let change = |waiter: &Waiter| matches!(waiter, Waiter::Command(order) if *order != Command::Lead);
         processes.any(|process| process.waiting.values().any(change))
     }
 
-    /// Whether a running process keeps a connection with a peer.
+    /// Whether the process of `id` runs and lists `peer` as a peer.
     pub(super) fn knows(&self, id: NodeId, peer: NodeId) -> bool {
         let host = &self[&id];
         let Some(process) = &host.process else { return false };
@@ -464,8 +465,8 @@ impl Hosts {
         list.iter().any(|member| member.id == peer)
     }
 
-    /// What a peer is to a running process that it greets.
-    pub(super) fn greeted(&self, id: NodeId, peer: NodeId) -> PeerKind {
+    /// How the process of `id` classifies `peer` in a handshake.
+    pub(super) fn classify_peer(&self, id: NodeId, peer: NodeId) -> PeerKind {
         let peers = |id: NodeId| self[&id].process.as_ref().and_then(|process| process.peers.as_ref());
         let ensemble_id = peers(peer).map_or(0, |peers| peers.ensemble_id);
         match peers(id) {
@@ -480,29 +481,29 @@ impl Hosts {
         let host = self.host(id);
         host.disk.begin_snapshot(order);
         host.saves_damage = host.damaged.is_some();
-        let life = host.life;
-        scheduler.after(takes, Action::Saved { id, life });
+        let incarnation = host.incarnation;
+        scheduler.after(takes, Action::Saved { id, incarnation });
     }
 
     pub(super) fn snapshot_saved(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         scheduler: &mut Scheduler,
         observer: &mut Observer,
         recorder: &mut Recorder,
     ) {
         let host = self.host(id);
-        if host.life != life || host.process.is_none() {
+        if host.incarnation != incarnation || host.process.is_none() {
             return;
         }
-        // What is wrong in memory is not to become what is right on disk: the member is found out before that, or the row is
-        // written over, but not in the snapshot.
+        // A flipped bit must not reach the disk under a valid checksum. Later writes may repair the state in memory,
+        // but would not repair the snapshot.
         let saved = if host.saves_damage { host.disk.abandon_snapshot() } else { host.disk.finish_snapshot() };
         let event = match saved {
             Ok(meta) => {
-                self.host(id).unsaved = false;
-                self.look_whether_whole(id, scheduler, observer, recorder);
+                self.host(id).lacks_snapshot = false;
+                self.update_repair_state(id, scheduler, observer, recorder);
                 recorder.coverage().count("snapshots written");
                 observer.kept(id, meta.last);
                 Event::SnapshotWritten { meta }
@@ -516,7 +517,7 @@ impl Hosts {
         self.wake(id, scheduler);
     }
 
-    pub(super) fn tell_of_transfer(
+    pub(super) fn report_transfer(
         &mut self,
         id: NodeId,
         peer: NodeId,
@@ -529,7 +530,7 @@ impl Hosts {
         }
     }
 
-    /// The sender learns what became of a snapshot.
+    /// Reports the result of a snapshot transfer to its sender.
     pub(super) fn snapshot_sent(
         &mut self,
         from: NodeId,
@@ -544,7 +545,7 @@ impl Hosts {
         self.wake(from, scheduler);
     }
 
-    /// The turn that comes if nothing happens before.
+    /// Schedules a turn for the member's next deadline, at most one heartbeat from now.
     pub(super) fn next_turn(&mut self, id: NodeId, scheduler: &mut Scheduler) {
         let now = scheduler.now();
         let host = self.host(id);
@@ -554,26 +555,26 @@ impl Hosts {
         self.turn_in(id, due.clamp(1000, max_wait), scheduler);
     }
 
-    pub(super) fn job_done(&mut self, id: NodeId, life: u64, event: Event, scheduler: &mut Scheduler) {
+    pub(super) fn job_done(&mut self, id: NodeId, incarnation: u64, event: Event, scheduler: &mut Scheduler) {
         let host = self.host(id);
-        if host.life == life && host.post(event) {
+        if host.incarnation == incarnation && host.post(event) {
             self.turn_in(id, 0, scheduler);
         }
     }
 
-    /// A member published: its hub hears of it in a moment, and takes the newest state then.
+    /// Schedules a dispatch to the watch hub, which then takes the newest published state.
     pub(super) fn dispatch_soon(&mut self, id: NodeId, slow: bool, scheduler: &mut Scheduler) {
         let host = self.host(id);
         let Some(process) = host.process.as_mut().filter(|process| !process.dispatching) else { return };
         process.dispatching = true;
-        let life = host.life;
-        let wait = if slow { host.chance.below(SECOND) } else { host.chance.below(MILLISECOND) };
-        scheduler.after(wait, Action::Dispatch { id, life });
+        let incarnation = host.incarnation;
+        let wait = if slow { host.rng.below(SECOND) } else { host.rng.below(MILLISECOND) };
+        scheduler.after(wait, Action::Dispatch { id, incarnation });
     }
 
-    pub(super) fn dispatch(&mut self, id: NodeId, life: u64) {
+    pub(super) fn dispatch(&mut self, id: NodeId, incarnation: u64) {
         let host = self.host(id);
-        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return };
+        let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) else { return };
         process.dispatching = false;
         process.hub.dispatch(&process.published.state);
     }

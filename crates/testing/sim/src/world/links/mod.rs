@@ -1,6 +1,7 @@
-//! Connections between processes, and the messages on them.
+//! Connections between processes, and the messages on them. The *generation* numbers the connections of one pair.
 //!
-//! The two ends learn of a connection at different times. Until an end knows of it, it can send nothing, and what arrives waits.
+//! The two ends learn of a connection at different times. Until then, an end's outgoing messages are dropped and its
+//! incoming messages are buffered.
 
 mod faults;
 mod stalled;
@@ -19,7 +20,7 @@ use crate::disk::Death;
 use crate::invariants::Verdict;
 use crate::network::{Direction, Due, Network, Pair, Sent, pair};
 
-/// In so many of a hundred cases, an end learns of a connection up to so much later than the other.
+/// The percentage of cases in which an end learns of a connection late, and the longest such delay in nanoseconds.
 const LEARNS_LATE: (u64, u64) = (5, 200 * MILLISECOND);
 
 /// The result of a connection attempt.
@@ -67,7 +68,7 @@ impl Links {
         recorder: &mut Recorder,
     ) -> Verdict {
         if recorder.is_traced() {
-            recorder.note_of(from, || format!("to {to}: {message:?}").chars().take(200).collect());
+            recorder.trace_member(from, || format!("to {to}: {message:?}").chars().take(200).collect());
         }
         if self.unknown_connection(from, to, hosts).is_some() || self.is_stuck((from, to), &message, scheduler) {
             return Ok(());
@@ -92,13 +93,13 @@ impl Links {
     }
 
     pub(super) fn deliver(&mut self, due: Due, scheduler: &mut Scheduler, hosts: &mut Hosts, recorder: &mut Recorder) {
-        let (from, to) = due.way;
+        let (from, to) = due.direction;
         for message in self.network.arrived(scheduler.now(), due) {
             self.arrive(to, from, message, scheduler, hosts, recorder);
         }
     }
 
-    /// The number of the connection that stands between the two, if the process of `id` does not know of it yet.
+    /// The generation of the open connection to `peer`, if the process of `id` does not know of it yet.
     fn unknown_connection(&self, id: NodeId, peer: NodeId, hosts: &Hosts) -> Option<u64> {
         let process = hosts[&id].process.as_ref()?;
         self.network.generation_of(pair(id, peer)).filter(|current| process.links.get(&peer) != Some(current))
@@ -123,8 +124,8 @@ impl Links {
         }
     }
 
-    /// Sees to it that somebody tries to connect the two.
-    pub(super) fn expect_attempt(&mut self, pair: Pair, scheduler: &mut Scheduler) {
+    /// Schedules a connection attempt, unless the pair is connected or an attempt is already scheduled.
+    pub(super) fn schedule_attempt(&mut self, pair: Pair, scheduler: &mut Scheduler) {
         if self.network.generation_of(pair).is_none() && self.attempts.insert(pair) {
             let at = self.network.next_attempt(scheduler.now(), pair);
             scheduler.at(at, Action::Attempt(pair));
@@ -140,17 +141,17 @@ impl Links {
     ) -> Attempted {
         self.attempts.remove(&pair);
         let alive = |id: NodeId| hosts[&id].process.is_some();
-        // Somebody must want the connection; who begins to want it later tries then.
+        // At least one member must list the other as a peer. A change of the peer list schedules a new attempt.
         let wanted = (hosts.knows(pair.0, pair.1), hosts.knows(pair.1, pair.0));
         if wanted == (false, false) {
             return Attempted::Handled;
         }
         if wanted != (true, true) && alive(pair.0) && alive(pair.1) {
             let (from, to) = if wanted.0 { pair } else { (pair.1, pair.0) };
-            match hosts.greeted(to, from) {
+            match hosts.classify_peer(to, from) {
                 PeerKind::Newer => recorder.coverage().count("connections with a member that was not heard of yet"),
-                greeter => {
-                    self.turn_away((from, to), greeter, scheduler, hosts, recorder);
+                kind => {
+                    self.reject_connection((from, to), kind, scheduler, hosts, recorder);
                     return Attempted::Handled;
                 }
             }
@@ -164,68 +165,69 @@ impl Links {
         let reachable = [pair.0, pair.1].iter().all(|id| alive(*id) && hosts[id].paused.is_none());
         let connected = if reachable { self.network.connect(scheduler.now(), pair) } else { None };
         let Some(generation) = connected else {
-            self.expect_attempt(pair, scheduler);
+            self.schedule_attempt(pair, scheduler);
             return Attempted::Handled;
         };
         recorder.coverage().count("connections made");
         for (id, peer) in [(pair.0, pair.1), (pair.1, pair.0)] {
             let longest = if scheduler.rng().percent(LEARNS_LATE.0) { LEARNS_LATE.1 } else { 2 * MILLISECOND };
             let wait = scheduler.rng().below(longest);
-            hosts.tell_of_connection(id, peer, generation, true, wait, scheduler);
+            hosts.report_connection(id, peer, generation, true, wait, scheduler);
         }
         Attempted::Handled
     }
 
-    /// Whether the program of one member understands what the other knows to be in use.
+    /// Whether the program of `id` supports the feature level that `other` uses.
     fn understands(&self, id: NodeId, other: NodeId, hosts: &Hosts) -> bool {
         let process = hosts[&other].process.as_ref();
         let level = process.and_then(|process| process.peers.as_ref()).map(|peers| &peers.level);
         level.is_none_or(|level| level.check(&hosts[&id].release(&self.protocols)).is_ok())
     }
 
-    /// One of two members does not know the other: it was not added yet, or was removed, and is told so.
-    fn turn_away(
+    /// Rejects a connection from a member that was removed or is not added yet. A removed member learns of its removal.
+    fn reject_connection(
         &mut self,
         (from, to): Direction,
-        greeter: PeerKind,
+        kind: PeerKind,
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
         recorder: &mut Recorder,
     ) {
-        let open = [(from, to), (to, from)].into_iter().all(|way| self.network.blocked_since(way).is_none());
+        let open =
+            [(from, to), (to, from)].into_iter().all(|direction| self.network.blocked_since(direction).is_none());
         let awake = [from, to].iter().all(|id| hosts[id].paused.is_none());
-        if open && awake && greeter == PeerKind::Removed {
+        if open && awake && kind == PeerKind::Removed {
             recorder.coverage().count("members told that they were removed");
             hosts.host(from).post(Event::Removed { by: to });
             hosts.wake(from, scheduler);
         }
-        self.expect_attempt(pair(from, to), scheduler);
+        self.schedule_attempt(pair(from, to), scheduler);
     }
 
     pub(super) fn learn(
         &mut self,
         id: NodeId,
-        life: u64,
+        incarnation: u64,
         peer: NodeId,
         generation: u64,
-        stands: bool,
+        is_open: bool,
         scheduler: &mut Scheduler,
         hosts: &mut Hosts,
         recorder: &mut Recorder,
     ) {
         let current = self.network.generation_of(pair(id, peer));
-        if stands && current == Some(generation) && !self.understands(peer, id, hosts) {
-            // The level rose while they connected.
+        if is_open && current == Some(generation) && !self.understands(peer, id, hosts) {
+            // The feature level rose during the handshake.
             return self.sever(pair(id, peer), None, scheduler, hosts, recorder);
         }
         let release = hosts[&peer].release(&self.protocols);
         let host = hosts.host(id);
-        let Some(process) = host.process.as_mut().filter(|_| host.life == life) else { return };
+        let Some(process) = host.process.as_mut().filter(|_| host.incarnation == incarnation) else { return };
         let known = process.links.get(&peer).copied();
         let early = process.early.extract_if(.., |(from, number, _)| *from == peer && *number == generation);
         let early: Vec<Event> = early.map(|(from, _, message)| Event::Peer { from, message }).collect();
-        if stands && current == Some(generation) {
-            // The peer dialled anew before the old connection was seen to break.
+        if is_open && current == Some(generation) {
+            // The peer reconnected before this process noticed the loss of the old connection.
             if known.is_some() {
                 process.inbox.push(Event::ConnectionLost(peer));
             }
@@ -234,14 +236,14 @@ impl Links {
             process.inbox.push(Event::Connected(peer));
             process.inbox.extend(early);
             hosts.wake(id, scheduler);
-        } else if !stands && known == Some(generation) {
+        } else if !is_open && known == Some(generation) {
             process.links.remove(&peer);
             process.inbox.push(Event::ConnectionLost(peer));
             hosts.wake(id, scheduler);
         }
     }
 
-    /// The connection between two members breaks. Both ends notice soon, but for the one that notices `late`.
+    /// Breaks a connection. Both ends notice soon, except for `late`, which notices only by its timeout.
     fn sever(
         &mut self,
         pair: Pair,
@@ -256,13 +258,13 @@ impl Links {
         for (id, peer) in [(pair.0, pair.1), (pair.1, pair.0)] {
             let soon = scheduler.rng().below(2 * MILLISECOND);
             let wait = if late == Some(id) { SILENCE_MAX + soon } else { soon };
-            hosts.tell_of_connection(id, peer, generation, false, wait, scheduler);
+            hosts.report_connection(id, peer, generation, false, wait, scheduler);
         }
-        self.expect_attempt(pair, scheduler);
+        self.schedule_attempt(pair, scheduler);
     }
 
-    /// A process is gone: its connections break, after what it said last.
-    pub(super) fn part_from_all(&mut self, id: NodeId, death: Death, scheduler: &mut Scheduler, hosts: &Hosts) {
+    /// Breaks all connections of a process that has ended. Some of its last messages still arrive.
+    pub(super) fn disconnect_all(&mut self, id: NodeId, death: Death, scheduler: &mut Scheduler, hosts: &Hosts) {
         for peer in hosts.ids().into_iter().filter(|&peer| peer != id) {
             let ends = pair(id, peer);
             let Some(generation) = self.network.generation_of(ends) else { continue };
@@ -275,40 +277,40 @@ impl Links {
             if death == Death::PowerLost || cut_off {
                 noticed = scheduler.now() + SILENCE_MAX + scheduler.rng().below(MILLISECOND);
             }
-            hosts.tell_of_connection(peer, id, generation, false, noticed - scheduler.now(), scheduler);
-            self.expect_attempt(ends, scheduler);
+            hosts.report_connection(peer, id, generation, false, noticed - scheduler.now(), scheduler);
+            self.schedule_attempt(ends, scheduler);
         }
     }
 
-    /// Blocks a direction.
-    fn block(&mut self, way: Direction, scheduler: &mut Scheduler) {
-        self.network.block(scheduler.now(), way);
-        if let Some(since) = self.network.blocked_since(way) {
-            scheduler.after(SILENCE_MAX, Action::Silent { way, since });
+    /// Blocks a direction, and schedules the receiver's timeout.
+    fn block(&mut self, direction: Direction, scheduler: &mut Scheduler) {
+        self.network.block(scheduler.now(), direction);
+        if let Some(since) = self.network.blocked_since(direction) {
+            scheduler.after(SILENCE_MAX, Action::Silent { direction, since });
         }
     }
 
     /// Takes one block off a direction.
-    pub(super) fn unblock(&mut self, way: Direction, scheduler: &mut Scheduler) {
-        for due in self.network.unblock(scheduler.now(), way) {
+    pub(super) fn unblock(&mut self, direction: Direction, scheduler: &mut Scheduler) {
+        for due in self.network.unblock(scheduler.now(), direction) {
             scheduler.at(due.at, Action::Deliver(due));
         }
     }
 
-    /// A receiver has heard nothing for too long: because the way is blocked, or the other end stands still.
+    /// Closes a connection at the receiver's timeout, if the block or the sender's pause has lasted since `since`.
     pub(super) fn silent(
         &mut self,
-        way: Direction,
+        direction: Direction,
         since: u64,
         scheduler: &mut Scheduler,
         hosts: &Hosts,
         recorder: &mut Recorder,
     ) {
-        let blocked = self.network.blocked_since(way) == Some(since);
-        let paused = hosts[&way.0].paused == Some(since);
+        let blocked = self.network.blocked_since(direction) == Some(since);
+        let paused = hosts[&direction.0].paused == Some(since);
         if blocked || paused {
             recorder.coverage().count("connections given up for silence");
-            self.sever(pair(way.0, way.1), None, scheduler, hosts, recorder);
+            self.sever(pair(direction.0, direction.1), None, scheduler, hosts, recorder);
         }
     }
 
@@ -317,7 +319,7 @@ impl Links {
         self.network.add(id, others);
     }
 
-    /// A process hears with whom it is to be connected.
+    /// Opens and closes a process's connections to match its new peer list.
     pub(super) fn follow_peers(
         &mut self,
         id: NodeId,
@@ -331,8 +333,8 @@ impl Links {
         for peer in hosts.ids().into_iter().filter(|&peer| peer != id) {
             let ends = pair(id, peer);
             if hosts.knows(id, peer) {
-                self.expect_attempt(ends, scheduler);
-            } else if hosts.greeted(id, peer) != PeerKind::Newer {
+                self.schedule_attempt(ends, scheduler);
+            } else if hosts.classify_peer(id, peer) != PeerKind::Newer {
                 self.sever(ends, None, scheduler, hosts, recorder);
             }
         }

@@ -1,4 +1,4 @@
-//! Requests to the members: each goes to a random one after a random time, and gets one answer or a timeout. Knows no shard.
+//! Requests to the members. Each goes to a random member after a random delay, and gets one reply or a timeout.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::workers::Request;
 /// A request may still be applied after its timeout.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The one that waits for an answer.
+/// The sender of a pending request.
 pub(crate) enum Sender {
     Leader(Leader),
     Worker(Request),
@@ -30,7 +30,7 @@ pub(crate) enum Sender {
 pub(crate) struct Client {
     pub(crate) ensemble: Ensemble,
     pub(crate) now: Duration,
-    /// Some requests take seconds on their way.
+    /// Some requests are delayed by seconds.
     pub(crate) is_slow: bool,
     rng: Rng,
     tags: u64,

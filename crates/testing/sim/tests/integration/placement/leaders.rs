@@ -1,4 +1,4 @@
-//! The service on each member that takes itself for the leader. It decides from that member's state, however old that is.
+//! The placement service on each member that acts as the leader. It decides from that member's state, even a stale one.
 
 use std::collections::BTreeMap;
 

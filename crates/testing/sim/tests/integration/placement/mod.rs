@@ -1,7 +1,8 @@
-//! Placement on three real members: etcd's leases and transactions, the service's decisions, and workers that hold data.
+//! Placement on three real members: etcd's leases and transactions, the service's decisions, and workers that hold
+//! data.
 //!
-//! Members die, pause and lose their network. Workers crash, pause, drain and read old assignments. A leader's transactions
-//! arrive late, at any member. The invariants:
+//! Members die, pause and lose their network. Workers crash, pause, drain and read old assignments. A leader's
+//! transactions arrive late, at any member. The invariants:
 //!
 //! - At no time do two processes serve one shard, and no two serve it in one epoch.
 //! - Each new primary has every acknowledged write.

@@ -1,4 +1,5 @@
-//! Workers that keep the five rules of the manual, with their disks. The checks of primaries and of acknowledged writes are here.
+//! Workers that keep the five rules of the manual, with their disks. The checks of primaries and of acknowledged writes
+//! are here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,11 +32,11 @@ pub(crate) struct Request(Name, LeaseId, Purpose);
 
 enum Purpose {
     Grant,
-    /// With the time at which it was sent.
+    /// Renews the lease. Holds the time at which the request was sent.
     Renew(Duration),
-    /// With the value of `drain`.
+    /// Writes the worker's key. Holds the value of `drain`.
     Register(bool),
-    /// With the revision of the assignment.
+    /// Reports on a shard. Holds the revision of the assignment.
     Report(Name, u64, Report),
 }
 
@@ -52,13 +53,13 @@ struct Followed {
     revision: u64,
     /// The last report of this assignment that has committed.
     reported: Option<Report>,
-    /// The replicas of all reports that may be the stored one. A write needs them all.
+    /// The replicas of each report that may have committed last. A write must reach all of them.
     required: BTreeSet<String>,
     is_serving: bool,
     is_waiting: bool,
 }
 
-/// One life of a worker. It ends once its lease may have ended.
+/// One process of a worker. It exits as soon as its lease may have expired.
 #[derive(Default)]
 struct Process {
     lease: i64,
@@ -131,7 +132,7 @@ impl Workers {
             == NAMES.len()
     }
 
-    /// The shards that a process serves. It panics if one has two.
+    /// The shards that a process serves. Panics if a shard has two primaries.
     pub(crate) fn served(&self, now: Duration) -> BTreeSet<Name> {
         let mut served = BTreeSet::new();
         for (name, process) in self.processes.iter().filter(|(_, process)| now < process.valid_until) {
