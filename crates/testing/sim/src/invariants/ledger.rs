@@ -196,7 +196,7 @@ impl Ledger {
                 Edit::Compact { .. } => {
                     ensure(!has_separate_histories, Invariant::OnlyRequestedChangesAreApplied, || {
                         format!("entry {index} compacts all protocols, although each has its own compaction point")
-                    })?
+                    })?;
                 }
                 _ => {}
             }

@@ -122,7 +122,7 @@ impl Protocol for Greedy {
                 (0..20_000).for_each(|row| assert!(transaction.state().get(SPREAD, &key(row)).is_none()));
             }
             GreedyLoad::Panic => {
-                let rows = if number[7] % 2 == 0 { BULK_ROWS / 2 } else { 1 };
+                let rows = if number[7].is_multiple_of(2) { BULK_ROWS / 2 } else { 1 };
                 (0..rows).for_each(|row| transaction.put(BULK, &key(row), b"", LeaseId::NONE));
                 // Unwinds like a panic, but prints no message.
                 std::panic::resume_unwind(Box::new("the greedy protocol has a bug"));

@@ -35,10 +35,10 @@ impl World {
                 self.links.degrade(fault, &mut self.scheduler);
             }
             Fault::Drop | Fault::Double | Fault::Reorder | Fault::Replay => {
-                self.links.turn_harsh(fault, &mut self.scheduler)
+                self.links.turn_harsh(fault, &mut self.scheduler);
             }
             Fault::Reset | Fault::HalfOpen | Fault::ResetAll | Fault::Refuse => {
-                self.links.break_connections(fault, &mut self.scheduler, &self.hosts, &mut self.recorder)
+                self.links.break_connections(fault, &mut self.scheduler, &self.hosts, &mut self.recorder);
             }
             Fault::Isolate
             | Fault::IsolateLeader
@@ -50,7 +50,7 @@ impl World {
             | Fault::Partial
             | Fault::Bridge
             | Fault::Blackout => {
-                self.links.partition(fault, &mut self.scheduler, &self.hosts, &self.observer, &mut self.recorder)
+                self.links.partition(fault, &mut self.scheduler, &self.hosts, &self.observer, &mut self.recorder);
             }
             Fault::NoEntries => self.links.stall_links(&mut self.scheduler, &self.hosts, &self.observer),
             Fault::Flapping => self.links.flap(&mut self.scheduler),
@@ -114,7 +114,7 @@ impl World {
                 self.die(id, Death::Killed, away);
             }
             FaultStep::Block(directions, nanoseconds) => {
-                self.links.block_for(directions, nanoseconds, &mut self.scheduler)
+                self.links.block_for(directions, nanoseconds, &mut self.scheduler);
             }
             FaultStep::Stop(id) => self.hosts.stop(id, &mut self.scheduler),
         }
@@ -124,18 +124,18 @@ impl World {
         let now = self.scheduler.now();
         match undo {
             FaultUndo::Blocks(directions) => {
-                directions.into_iter().for_each(|direction| self.links.unblock(direction, &mut self.scheduler))
+                directions.into_iter().for_each(|direction| self.links.unblock(direction, &mut self.scheduler));
             }
             FaultUndo::Conditions(directions) => self.links.restore_conditions(directions),
             FaultUndo::Sluggish(id) => self.hosts.host(id).sluggish = 0,
             FaultUndo::SlowSync(id) => self.hosts.host(id).slow_sync = 0,
             FaultUndo::DiskFull(id) => self.hosts.free_disk_space(id),
             FaultUndo::DiskCorruption(id) => {
-                self.hosts.end_disk_faults(id, &self.scheduler, &self.observer, &mut self.recorder)
+                self.hosts.end_disk_faults(id, &self.scheduler, &self.observer, &mut self.recorder);
             }
             FaultUndo::Transfers => self.transfers.stop_breaking(),
             FaultUndo::StalledLinks => {
-                self.links.repair_stalled_links(&mut self.scheduler, &self.hosts, &mut self.recorder)
+                self.links.repair_stalled_links(&mut self.scheduler, &self.hosts, &mut self.recorder);
             }
             FaultUndo::Frozen(id) => self.hosts.host(id).clock.thaw(now),
             FaultUndo::ClientMode => self.clients.reset_mode(),

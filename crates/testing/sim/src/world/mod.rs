@@ -173,91 +173,44 @@ impl World {
     }
 
     fn act(&mut self, action: Action) -> Verdict {
+        let World { plan, scheduler, hosts, links, transfers, clients, watchers, observer, recorder, .. } = self;
         match action {
             Action::Turn { id, token } => self.turn(id, token)?,
-            Action::Deliver(due) => self.links.deliver(due, &mut self.scheduler, &mut self.hosts, &mut self.recorder),
-            Action::Arrive { to, from, message } => {
-                self.links.arrive(to, from, *message, &mut self.scheduler, &mut self.hosts, &mut self.recorder)
-            }
+            Action::Deliver(due) => links.deliver(due, scheduler, hosts, recorder),
+            Action::Arrive { to, from, message } => links.arrive(to, from, *message, scheduler, hosts, recorder),
             Action::Attempt(pair) => {
-                if self.links.attempt(pair, &mut self.scheduler, &mut self.hosts, &mut self.recorder)
-                    == Attempted::VersionMismatch
-                {
+                if links.attempt(pair, scheduler, hosts, recorder) == Attempted::VersionMismatch {
                     self.upgrade_old_program(pair);
                 }
             }
-            Action::Learn { id, incarnation, peer, generation, is_open } => self.links.learn(
-                id,
-                incarnation,
-                peer,
-                generation,
-                is_open,
-                &mut self.scheduler,
-                &mut self.hosts,
-                &mut self.recorder,
-            ),
-            Action::Silent { direction, since } => {
-                self.links.silent(direction, since, &mut self.scheduler, &self.hosts, &mut self.recorder)
+            Action::Learn { id, incarnation, peer, generation, is_open } => {
+                links.learn(id, incarnation, peer, generation, is_open, scheduler, hosts, recorder);
             }
+            Action::Silent { direction, since } => links.silent(direction, since, scheduler, hosts, recorder),
             Action::LaneTimeout { direction, generation } => {
-                self.links.end_stalled_lane(direction, generation, &mut self.scheduler, &self.hosts, &mut self.recorder)
+                links.end_stalled_lane(direction, generation, scheduler, hosts, recorder);
             }
-            Action::Synced { id, incarnation } => {
-                self.hosts.synced(id, incarnation, &mut self.scheduler, &mut self.observer, &mut self.recorder)?
+            Action::Synced { id, incarnation } => hosts.synced(id, incarnation, scheduler, observer, recorder)?,
+            Action::RetryFullDisk { id, incarnation } => {
+                hosts.retry_full_disk(id, incarnation, scheduler, observer, recorder)?;
             }
-            Action::RetryFullDisk { id, incarnation } => self.hosts.retry_full_disk(
-                id,
-                incarnation,
-                &mut self.scheduler,
-                &mut self.observer,
-                &mut self.recorder,
-            )?,
-            Action::Saved { id, incarnation } => {
-                self.hosts.snapshot_saved(id, incarnation, &mut self.scheduler, &mut self.observer, &mut self.recorder)
+            Action::Saved { id, incarnation } => hosts.snapshot_saved(id, incarnation, scheduler, observer, recorder),
+            Action::Fetch { id, incarnation, read } => hosts.fetch(id, incarnation, read, scheduler, recorder, plan)?,
+            Action::Decided { id, incarnation, event } => hosts.job_done(id, incarnation, *event, scheduler),
+            Action::Transfer { from, incarnation, to } => {
+                transfers.advance(from, incarnation, to, scheduler, hosts, links, observer, recorder)?;
             }
-            Action::Fetch { id, incarnation, read } => {
-                self.hosts.fetch(id, incarnation, read, &mut self.scheduler, &mut self.recorder, &self.plan)?
-            }
-            Action::Decided { id, incarnation, event } => {
-                self.hosts.job_done(id, incarnation, *event, &mut self.scheduler)
-            }
-            Action::Transfer { from, incarnation, to } => self.transfers.advance(
-                from,
-                incarnation,
-                to,
-                &mut self.scheduler,
-                &mut self.hosts,
-                &self.links,
-                &mut self.observer,
-                &mut self.recorder,
-            )?,
-            Action::Scrub { id, incarnation } => self.hosts.scrub(
-                id,
-                incarnation,
-                &mut self.scheduler,
-                &self.observer,
-                &mut self.recorder,
-                &self.plan,
-            )?,
+            Action::Scrub { id, incarnation } => hosts.scrub(id, incarnation, scheduler, observer, recorder, plan)?,
             Action::Start { id, incarnation } => self.start(id, incarnation)?,
-            Action::Resume { id, since } => self.hosts.resume(id, since, &mut self.scheduler, &mut self.recorder),
-            Action::Stop { id, incarnation } => self.hosts.finish_stop(id, incarnation, &mut self.scheduler),
-            Action::Client { client, token } => {
-                self.clients.client(client, token, &mut self.scheduler, &mut self.hosts, &mut self.recorder)?
-            }
-            Action::Watcher(watcher) => self.watchers.watcher(
-                watcher,
-                &mut self.scheduler,
-                &self.hosts,
-                &self.clients,
-                &self.observer,
-                &mut self.recorder,
-            )?,
-            Action::Dispatch { id, incarnation } => self.hosts.dispatch(id, incarnation),
+            Action::Resume { id, since } => hosts.resume(id, since, scheduler, recorder),
+            Action::Stop { id, incarnation } => hosts.finish_stop(id, incarnation, scheduler),
+            Action::Client { client, token } => clients.client(client, token, scheduler, hosts, recorder)?,
+            Action::Watcher(watcher) => watchers.watcher(watcher, scheduler, hosts, clients, observer, recorder)?,
+            Action::Dispatch { id, incarnation } => hosts.dispatch(id, incarnation),
             Action::Replace(id) => self.replace(id),
             Action::Fault => self.fault(),
-            Action::FaultStep { epoch, fault_step } if epoch == self.scheduler.epoch() => self.fault_step(fault_step),
-            Action::EndFault { epoch, undo } if epoch == self.scheduler.epoch() => self.end_fault(undo),
+            Action::FaultStep { epoch, fault_step } if epoch == scheduler.epoch() => self.fault_step(fault_step),
+            Action::EndFault { epoch, undo } if epoch == scheduler.epoch() => self.end_fault(undo),
             Action::FaultStep { .. } | Action::EndFault { .. } => {}
         }
         Ok(())

@@ -3,16 +3,14 @@
 //! A *turn* is one iteration of the event loop: the member takes all queued events, and returns effects. The effects
 //! are checked and then executed in the same order as in the real `node` crate.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use member::release::{FIRST_VERSION, NEWEST_VERSION};
 use member::roster::Roster;
-use node::{Batch, DiaryKind, Event, Hub, Limits, Member, MemberEffects, MemberOptions, NodeId};
+use node::{Batch, DiaryKind, Event, Limits, Member, MemberEffects, MemberOptions, NodeId};
 use raft::{Index, Raft};
 
 use super::World;
 use super::action::Action;
-use super::hosts::{DOWNTIME, Process, Scrub};
+use super::hosts::{DOWNTIME, Process};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::disk::{Death, Found};
 use crate::invariants::{Invariant, Verdict, must, published};
@@ -128,27 +126,12 @@ impl World {
             self.transfers.send_snapshot(id, to, &mut self.scheduler, &mut self.hosts);
         }
         self.hosts.begin_write(id, &mut self.scheduler);
+        let World { plan, scheduler, hosts, clients, observer, recorder, .. } = self;
         for (tag, answer) in early.into_iter().chain(effects.answers) {
-            let again = (self.plan.sabotage == Some(Sabotage::AnswerTwice)).then(|| answer.clone());
-            self.clients.answered(
-                id,
-                tag,
-                answer,
-                &mut self.scheduler,
-                &mut self.hosts,
-                &self.observer,
-                &mut self.recorder,
-            )?;
-            if let Some(again) = again.filter(|_| self.scheduler.rng().per_mille(10)) {
-                self.clients.answered(
-                    id,
-                    tag,
-                    again,
-                    &mut self.scheduler,
-                    &mut self.hosts,
-                    &self.observer,
-                    &mut self.recorder,
-                )?;
+            let again = (plan.sabotage == Some(Sabotage::AnswerTwice)).then(|| answer.clone());
+            clients.answered(id, tag, answer, scheduler, hosts, observer, recorder)?;
+            if let Some(again) = again.filter(|_| scheduler.rng().per_mille(10)) {
+                clients.answered(id, tag, again, scheduler, hosts, observer, recorder)?;
             }
         }
         Ok(())
@@ -221,28 +204,7 @@ impl World {
         self.recorder.coverage().count_if(found.loaded.is_some(), "starts from a snapshot");
         let missing = found.missing;
         self.observer.started(id, found, &unacknowledged, &published, corrupted)?;
-        host.process = Some(Process {
-            member,
-            inbox: Vec::new(),
-            touched: BTreeSet::new(),
-            turn: None,
-            turns: 0,
-            busy_until: now,
-            hub: hub(published.state.revision(), host.options.limits.mailbox_changes),
-            dispatching: false,
-            published,
-            peers: None,
-            links: BTreeMap::new(),
-            early: Vec::new(),
-            waiting: BTreeMap::new(),
-            next_tag: 1,
-            log_failed: false,
-            read_failed: false,
-            scrub: Scrub::Resting,
-            partial: None,
-            shortage: None,
-            retry_scheduled: false,
-        });
+        host.process = Some(Process::new(member, published, host.options.limits.mailbox_changes, now));
         self.recorder.coverage().count("starts");
         self.recorder.trace_member(id, || description);
         self.hosts.report_findings(id, missing, findings, corrupted, &mut self.recorder)?;
@@ -304,9 +266,4 @@ fn check_memory(raft: &Raft<Batch>, limits: &Limits) {
         let bytes: usize = evictable.skip(1).map(|(_, entry)| entry.weight()).sum();
         assert!(bytes <= most, "{bytes} bytes of durable entries are in memory, the limit is {most}");
     }
-}
-
-/// Creates the watch hub of a new process.
-fn hub(revision: u64, capacity: usize) -> std::sync::Arc<Hub> {
-    std::sync::Arc::new(Hub::new(revision, capacity, capacity.saturating_mul(256)))
 }

@@ -319,7 +319,7 @@ impl Clients {
         let padding = self.mode.padding;
         match choice {
             Some(0) => {
-                self.submit(client, Action::Put { register, value, lease: 0, padding }, scheduler, hosts, recorder)
+                self.submit(client, Action::Put { register, value, lease: 0, padding }, scheduler, hosts, recorder);
             }
             Some(1) => self.submit(client, Action::Get { register }, scheduler, hosts, recorder),
             Some(2) => return self.read(client, register, scheduler, hosts, recorder),

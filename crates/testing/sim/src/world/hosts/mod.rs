@@ -41,7 +41,7 @@ pub(super) const SILENCE_MAX: u64 = 4 * SECOND;
 const RETRY_FULL_DISK_EVERY: u64 = 250 * MILLISECOND;
 
 /// The state of a member's scrub, the periodic check of its files.
-pub(super) enum Scrub {
+enum Scrub {
     /// Waits for the next round.
     Resting,
     /// Reads the files.
@@ -77,7 +77,7 @@ pub(super) struct Host {
     /// The time at which a bit of the in-memory state was flipped.
     pub(super) damaged: Option<u64>,
     /// The snapshot in progress began while a bit was flipped.
-    pub(super) saves_damage: bool,
+    saves_damage: bool,
     /// The time at which the disk was corrupted. Cleared once the disk and the lost data are repaired.
     pub(super) corrupted: Option<u64>,
     /// The next read of the disk fails.
@@ -105,7 +105,7 @@ pub(super) struct Process {
     pub(super) published: Published,
     pub(super) hub: Arc<Hub>,
     /// A dispatch of the published state to the watch hub is scheduled.
-    pub(super) dispatching: bool,
+    dispatching: bool,
     /// The peers that the member last reported. While this is `None`, the list in the options applies.
     pub(super) peers: Option<Peers>,
     /// The generation of each connection that the process knows of.
@@ -117,13 +117,40 @@ pub(super) struct Process {
     pub(super) log_failed: bool,
     /// A read of the corrupted log has failed.
     pub(super) read_failed: bool,
-    pub(super) scrub: Scrub,
+    scrub: Scrub,
     /// The received part of an incoming snapshot. It survives a broken connection.
     pub(super) partial: Option<PartialSnapshot<IncomingSnapshot<MemoryFile>>>,
     /// The lack of disk space that was last reported to the member.
-    pub(super) shortage: Option<DiskShortage>,
+    shortage: Option<DiskShortage>,
     /// A retry of the full disk is scheduled.
-    pub(super) retry_scheduled: bool,
+    retry_scheduled: bool,
+}
+
+impl Process {
+    pub(super) fn new(member: Member, published: Published, mailbox_changes: usize, now: u64) -> Process {
+        Process {
+            member,
+            inbox: Vec::new(),
+            touched: BTreeSet::new(),
+            turn: None,
+            turns: 0,
+            busy_until: now,
+            hub: Arc::new(Hub::new(published.state.revision(), mailbox_changes, mailbox_changes.saturating_mul(256))),
+            dispatching: false,
+            published,
+            peers: None,
+            links: BTreeMap::new(),
+            early: Vec::new(),
+            waiting: BTreeMap::new(),
+            next_tag: 1,
+            log_failed: false,
+            read_failed: false,
+            scrub: Scrub::Resting,
+            partial: None,
+            shortage: None,
+            retry_scheduled: false,
+        }
+    }
 }
 
 impl Host {

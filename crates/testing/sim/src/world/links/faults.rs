@@ -123,7 +123,7 @@ impl Links {
                 self.sever(pair(one, other), Some(late), scheduler, hosts, recorder);
             }
             Fault::ResetAll => {
-                self.network.pairs().into_iter().for_each(|pair| self.sever(pair, None, scheduler, hosts, recorder))
+                self.network.pairs().into_iter().for_each(|pair| self.sever(pair, None, scheduler, hosts, recorder));
             }
             _ => {
                 let until = scheduler.now() + scheduler.fault_duration();
