@@ -14,6 +14,8 @@
 //! - `5@2` is the entry with index 5, created by the leader of term 2.
 //! - The *base* is the last compacted entry. The log starts after it. A *cut* truncates the end of the log.
 //! - The *weight* of an entry is its approximate size in bytes.
+//! - An *evicted* entry is only on the disk. A *fetch* reads it back.
+//! - The *diary* is the operator's record of elections and their causes.
 //! - A *ticket* numbers a disk write. A *tag* identifies a request of the driver.
 //! - Section numbers refer to the *thesis*: Diego Ongaro, "Consensus: Bridging Theory and Practice", Stanford, 2014.
 //!

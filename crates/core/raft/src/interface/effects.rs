@@ -99,7 +99,7 @@ pub enum TimerReset {
     Split,
 }
 
-/// The purpose of a read.
+/// The purpose of a [`Fetch`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Reader {
     /// The entries are handed out to apply.

@@ -149,7 +149,7 @@ pub enum RaftEvent {
         to: NodeId,
         /// The term that the candidate wants to lead.
         term: Term,
-        /// The reason for the transfer.
+        /// The reason for the refusal.
         why: VoteRefusal,
     },
     /// This member's own pre-vote or election ended.
@@ -173,7 +173,7 @@ pub enum RaftEvent {
     TransferStarted {
         /// The successor.
         to: NodeId,
-        /// The reason for the refusal.
+        /// The reason for the transfer.
         why: TransferCause,
     },
     /// A leadership transfer failed.

@@ -53,9 +53,10 @@ pub enum Input<P> {
     Fetched(Fetch, Entries<P>),
     /// The first entries of a span that this member has lost. The span comes from
     /// [`Spans::next_toward`](crate::Spans::next_toward), on the way to [`Raft::missing`](crate::Raft::missing).
-    /// Ignored unless the log ends before it.
+    /// Ignored unless the log ends directly before the span.
     Repair(Span, Entries<P>),
-    /// Install a peer's snapshot, which the driver has verified and made durable. Ignored up to the commit index.
+    /// Install a peer's snapshot, which the driver has verified and made durable. Ignored unless it ends after
+    /// the commit index.
     InstallSnapshot(SnapshotMeta),
     /// The outcome of a request in [`Effects::snapshots`](crate::Effects::snapshots). The driver reports each exactly
     /// once.

@@ -1,4 +1,4 @@
-//! Read-only queries for the driver.
+//! Read-only queries for the driver. The crate's head defines *driver*, *ballot* and *base*.
 
 use crate::interface::status::{LeaderStatus, LogPositions, RaftStatus};
 use crate::raft::Raft;

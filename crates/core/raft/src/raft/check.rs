@@ -33,7 +33,7 @@ impl<P: Payload> Raft<P> {
     fn check_leader(&self, leader: &Leader) {
         let durable = self.storage.durable().ballot();
         let last = self.storage.log().last().index;
-        assert!(durable == self.storage.ballot(), "it leads term {} with {durable} durable", self.storage.term());
+        assert!(durable == self.storage.ballot(), "the leader of term {} has {durable} on disk", self.storage.term());
         leader.peers.values().for_each(|peer| peer.check(last));
         let own = self.config.id;
         let held = |id| {

@@ -1,7 +1,7 @@
 //! The output of the core. Messages and writes are built only when the driver drains, which batches them.
 //!
 //! After any number of steps, the disk gets one write, and each peer gets as few appends as possible. A follower
-//! acknowledges once, and all new reads share one round.
+//! acknowledges once, and all new reads share one ReadIndex round.
 
 use crate::interface::effects::{Committed, Effects};
 use crate::raft::Raft;
@@ -10,7 +10,7 @@ use crate::types::message::Message;
 use crate::volatile::roles::RoleState;
 
 /// The largest initial capacity of the list of committed entries.
-const APPLIED_AT_ONCE: usize = 1024;
+const MAX_APPLY_CAPACITY: usize = 1024;
 
 impl<P: Payload> Raft<P> {
     /// Takes all effects since the last drain.
@@ -58,7 +58,7 @@ impl<P: Payload> Raft<P> {
         if count == 0 || most == 0 {
             return Vec::new();
         }
-        let mut apply = Vec::with_capacity(count.min(APPLIED_AT_ONCE));
+        let mut apply = Vec::with_capacity(count.min(MAX_APPLY_CAPACITY));
         let mut weight = 0usize;
         for (index, entry) in self.unapplied().take(count) {
             weight = weight.saturating_add(entry.weight());

@@ -19,8 +19,8 @@
 //! - *Leader stickiness.* A member refuses PreVote and RequestVote within the minimum election timeout after a leader's
 //!   message. The exceptions are a leadership transfer and a request from that leader itself. A candidate that got the
 //!   member's vote has the same protection.
-//! - *Fast failover.* A member that loses its connection to the leader campaigns at once. A voter agrees only if it
-//!   lost the connection too, or the leader has timed out. So one bad link deposes no leader.
+//! - *Fast failover.* A member that loses its connection to the leader campaigns after a short random delay. A voter
+//!   agrees only if it lost the connection too, or the leader has timed out. So one bad link deposes no leader.
 //!
 //! # Crashes
 //!
@@ -62,7 +62,7 @@ impl<P: Payload> Raft<P> {
                     Follower { deposed: true, .. } => Trigger::Deposed,
                     Follower { leader, .. } => Trigger::TimedOut { leader },
                 };
-                // A lost connection to an earlier term's leader does not shorten the timer, so a full timeout passed.
+                // A lost connection to an earlier term's leader starts no fast failover, so this counts as a timeout.
                 let is_stale = former.leader.is_none() && former.lost.is_some();
                 former.silent |= matches!(trigger, Trigger::TimedOut { .. }) || is_stale;
                 self.pre_campaign(trigger, former);

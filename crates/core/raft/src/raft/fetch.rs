@@ -2,7 +2,7 @@
 //!
 //! Elections, log comparison and the commit rule need only terms and memberships, which stay in memory. So no decision
 //! waits for a read. Invariants:
-//! - **An entry is evicted only when it is durable on this member.** A leader also keeps its unapplied entries.
+//! - **An entry is evicted only when it is durable on this member.** A leader evicts only applied entries.
 //! - **A fetched entry is used only if the log holds its `index@term` at that moment.** That ID always names the same
 //!   content. So a read may race with a truncation, a compaction or a leader change: its result is correct or dropped.
 //! - Each reader has at most one pending read.
@@ -24,8 +24,8 @@ impl<P: Payload> Raft<P> {
     }
 
     /// The index for [`Input::Forget`](crate::Input::Forget) that leaves `kept` bytes in memory. Up to `lagging` bytes
-    /// stay if the state or a streaming peer still needs them, and does not read from the disk already. `None` if too
-    /// little would be evicted.
+    /// stay if the state or a streaming peer still needs them, and does not read from the disk already. `None` if no
+    /// entry can be evicted, or the log in memory exceeds `kept` by at most an eighth.
     #[must_use]
     pub fn evictable(&self, kept: usize, lagging: usize) -> Option<Index> {
         let held_from = self.held_from();

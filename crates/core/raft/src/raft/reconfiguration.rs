@@ -67,8 +67,8 @@ impl<P: Payload> Raft<P> {
             return Some(RaftRefusal::Invalid(why));
         }
         let is_new = |id: &&NodeId| !self.storage.log().membership().is_voter(**id);
-        if let Some(&stranger) = target.voters.iter().filter(is_new).find(|id| !self.is_healthy(**id)) {
-            return Some(RaftRefusal::NotCaughtUp(stranger));
+        if let Some(&lagging) = target.voters.iter().filter(is_new).find(|id| !self.is_healthy(**id)) {
+            return Some(RaftRefusal::NotCaughtUp(lagging));
         }
         let healthy = target.voters.iter().filter(|&&id| self.is_healthy(id)).count();
         let needed = quorum::majority(target.voters.len());
@@ -118,7 +118,7 @@ impl<P: Payload> Raft<P> {
     fn settle_change(&mut self) {
         let settled = self.storage.log().membership().settled();
         self.append(Body::Membership(Box::new(settled)));
-        // A single voter that holds everything already may commit at once.
+        // Entries before the new one may already be durable on a majority of the new voters, which now decide alone.
         self.advance_commit();
     }
 

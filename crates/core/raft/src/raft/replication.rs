@@ -230,6 +230,7 @@ struct AppendBatch<P> {
 }
 
 impl<P: Payload> AppendContext<'_, P> {
+    /// Queues a probe, a stream of appends or a snapshot request, according to the peer's progress.
     fn serve(&mut self, id: NodeId, peer: &mut Progress) {
         let base = self.base;
         let matched = peer.matched();

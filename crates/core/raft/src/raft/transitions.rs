@@ -24,7 +24,7 @@ const TRANSITIONS: [(Role, Role, &str); 10] = [
     (Role::Candidate, Role::PreCandidate, "the election times out"),
     (Role::Candidate, Role::Leader, "a majority voted for it"),
     (Role::Candidate, Role::Follower, "a majority did not, or a leader or later term appears"),
-    (Role::Leader, Role::Follower, "a later term, a lost majority, or its own removal"),
+    (Role::Leader, Role::Follower, "a later term, a lost majority, stalled replication, or its own removal"),
 ];
 
 impl<P: Payload> Raft<P> {

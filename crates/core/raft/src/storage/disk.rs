@@ -68,7 +68,7 @@ pub enum Inconsistent {
         /// The base in the record.
         to: LogId,
     },
-    /// The record cuts below the base, where everything is committed.
+    /// The record truncates at or before the base, where all entries are committed.
     CutBelowBase {
         /// The base.
         base: LogId,

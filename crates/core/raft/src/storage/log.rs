@@ -260,7 +260,7 @@ impl<P: Payload> Log<P> {
 
     /// Evicts the entries up to `index` from memory. Their write must have been issued.
     pub(super) fn forget(&mut self, index: Index) {
-        assert!(index <= self.unstable.agreed, "{index} is forgotten before the disk has it");
+        assert!(index <= self.unstable.agreed, "{index} is evicted before its write is issued");
         self.evict(index);
     }
 
@@ -328,7 +328,7 @@ impl<P: Payload> Log<P> {
         let mut memberships: Vec<_> =
             self.memberships.iter().filter(|(entry_index, _)| *entry_index <= held_from).cloned().collect();
         assert!(memberships[0].0 <= self.base.index, "the first membership is after the base");
-        assert!(self.evicted.last().is_none_or(|last| last > self.base), "evicted entries stand before the base");
+        assert!(self.evicted.last().is_none_or(|last| last > self.base), "evicted entries are before the base");
         let weight: usize = self.after(held_from).map(Entry::weight).sum();
         assert!(weight == self.weight, "the entries in memory weigh {weight}, not {}", self.weight);
         self.runs.check(held_from);

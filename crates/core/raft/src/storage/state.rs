@@ -226,7 +226,7 @@ impl<P: Payload> Storage<P> {
         self.log.check();
         let base = self.log.base();
         let last = self.log.last();
-        assert!(base.index <= self.applied, "the base {base} is beyond what was applied, {}", self.applied);
+        assert!(base.index <= self.applied, "the base {base} is beyond the applied index {}", self.applied);
         assert!(self.applied <= self.commit, "applied {} beyond committed {}", self.applied, self.commit);
         assert!(self.commit <= last.index, "committed {} beyond the log's end {last}", self.commit);
         assert!(last.term <= self.ballot.term, "the log's end {last} is of a later term than {}", self.ballot.term);

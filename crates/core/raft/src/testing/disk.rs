@@ -29,7 +29,7 @@ impl<P: Payload> Disk<P> {
     /// Removes the entries starting at `from`, and marks them as missing, as recovery does after disk damage.
     pub fn damage(&mut self, from: Index) {
         let missing = self.durable.last();
-        let kept = usize::try_from(from.0 - 1 - self.durable.base.last.index.0).expect("behind the base");
+        let kept = usize::try_from(from.0 - 1 - self.durable.base.last.index.0).expect("the damage is after the base");
         self.durable.entries.truncate(kept);
         self.durable.missing = Some(missing);
     }
@@ -82,28 +82,28 @@ impl<P: Payload> Disk<P> {
         let last = future.last();
         assert!(
             ballot == raft.storage().ballot(),
-            "{property}: it will hold the ballot {ballot}, not {}",
+            "{property}: the disk will hold the ballot {ballot}, not {}",
             raft.storage().ballot()
         );
         assert!(
             base == raft.storage().log().base(),
-            "{property}: it will start behind {base}, not {}",
+            "{property}: the disk will start after {base}, not {}",
             raft.storage().log().base()
         );
         assert!(
             last == raft.storage().log().last(),
-            "{property}: it will end at {last}, not {}",
+            "{property}: the disk will end at {last}, not {}",
             raft.storage().log().last()
         );
         assert!(
             future.membership() == raft.storage().log().membership(),
-            "{property}: it will hold another membership"
+            "{property}: the disk will hold another membership"
         );
         for (index, entry) in (base.index.0 + 1..).map(Index).zip(&future.entries) {
             let is_same = index <= raft.held_from() || raft.storage().log().get(index) == Some(entry);
             assert!(
                 is_same && raft.storage().log().term_at(index) == Some(entry.term),
-                "{property}: it will hold another entry at {index}"
+                "{property}: the disk will hold another entry at {index}"
             );
         }
     }
@@ -116,12 +116,12 @@ impl<P: Payload> Disk<P> {
         let last = self.durable.last();
         assert!(
             raft.storage().durable().ballot() == self.durable.ballot,
-            "{property}: the mirror holds another ballot"
+            "{property}: the core considers another ballot durable"
         );
-        assert!(to <= last.index, "{property}: the mirror believes in {to}, the disk ends at {last}");
+        assert!(to <= last.index, "{property}: the core considers {to} durable, the disk ends at {last}");
         for (entry_index, entry) in (start.0 + 1..=to.0).zip(&self.durable.entries) {
             let in_memory = raft.storage().log().get(Index(entry_index));
-            assert!(in_memory.is_none_or(|held| held == entry), "{property}: they hold another entry at {entry_index}");
+            assert!(in_memory.is_none_or(|held| held == entry), "{property}: log and disk differ at {entry_index}");
         }
     }
 }

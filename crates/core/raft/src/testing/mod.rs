@@ -132,7 +132,7 @@ impl<P: Payload> Cluster<P> {
     /// The running core of `id`.
     ///
     /// # Panics
-    /// It is down.
+    /// The member is down.
     #[must_use]
     pub fn raft(&self, id: NodeId) -> &Raft<P> {
         self.members[&id].raft.as_ref().expect("the member runs")
@@ -210,7 +210,12 @@ impl<P: Payload> Cluster<P> {
         for fetch in &effects.fetch {
             let entries = member.disk.durable().read(fetch);
             let term = entries.first().map(|entry| entry.term);
-            assert!(term == Some(fetch.first.term), "{}: it lacks {}", SafetyProperty::MirrorEqualsDisk, fetch.first);
+            assert!(
+                term == Some(fetch.first.term),
+                "{}: the disk lacks {}",
+                SafetyProperty::MirrorEqualsDisk,
+                fetch.first
+            );
             member.fetches.push((*fetch, entries));
         }
         for &to in &effects.snapshots {
@@ -250,9 +255,9 @@ impl<P: Payload> Cluster<P> {
         let at = meta.last;
         let mut installed = Effects::default();
         if delivered {
-            let member = self.members.get_mut(&to).expect("it runs");
+            let member = self.members.get_mut(&to).expect("the receiver is running");
             if member.applied < at.index {
-                // The driver makes a snapshot durable before it tells the core.
+                // The driver makes a snapshot durable before the core installs it.
                 member.snapshot = Some(meta.clone());
                 installed = self.input(to, Input::InstallSnapshot(meta));
             }

@@ -118,10 +118,11 @@ pub fn status(status: &RaftStatus) -> String {
     let leader = status.leader.map_or_else(|| "nobody".into(), |leader| leader.to_string());
     let mut shown = format!("{id} {role}, {ballot}, under {leader}; log {base} to {last}, ");
     writeln!(shown, "durable {durable}, committed {commit}, applied {applied}; {}", status.membership)
-        .expect("as above");
+        .expect("writing to a string cannot fail");
     for (peer, progress) in status.leading.iter().flat_map(|leading| &leading.peers) {
         let heard = if progress.heard { "" } else { ", silent" };
-        writeln!(shown, "    {peer} matches {}, {}{heard}", progress.matched, progress.flow).expect("as above");
+        writeln!(shown, "    {peer} matches {}, {}{heard}", progress.matched, progress.flow)
+            .expect("writing to a string cannot fail");
     }
     shown
 }

@@ -21,7 +21,7 @@ const SEEDS: u64 = 100;
 enum Scheduled {
     Arrives(Envelope<u8>),
     Written(NodeId),
-    Notices { id: NodeId, lost: NodeId },
+    ConnectionLost { id: NodeId, lost: NodeId },
 }
 
 /// How long messages and writes take, in nanoseconds.
@@ -88,7 +88,7 @@ impl Simulation {
             self.now = at;
             match scheduled {
                 Scheduled::Arrives(envelope) => self.input(envelope.to, Input::Received(envelope)),
-                Scheduled::Notices { id, lost } => self.input(id, Input::ConnectionLost(lost)),
+                Scheduled::ConnectionLost { id, lost } => self.input(id, Input::ConnectionLost(lost)),
                 Scheduled::Written(id) => {
                     let effects = self.cluster.write(id);
                     self.handle_effects(id, &effects);
@@ -123,7 +123,7 @@ impl Simulation {
         let died = self.now;
         for (position, &id) in others.iter().enumerate() {
             let late = if position == 0 { skew.first_notices_late } else { 0 };
-            self.schedule(self.latency.round_trip / 2 + late, Scheduled::Notices { id, lost: dead });
+            self.schedule(self.latency.round_trip / 2 + late, Scheduled::ConnectionLost { id, lost: dead });
         }
         while self.leader().is_none() {
             self.advance();
@@ -141,7 +141,7 @@ fn failovers(voters: u64, latency: Latency, skew: Skew) -> (u64, u64) {
 }
 
 #[test]
-fn however_far_apart_they_are_two_candidates_do_not_split_the_vote_for_long() {
+fn split_votes_end_soon_at_any_network_latency() {
     let near = (200 * MICROSECOND, 10, 50);
     let far = [(20 * MILLISECOND, 300, 1500), (50 * MILLISECOND, 1000, 3000), (80 * MILLISECOND, 1500, 4000)];
     for (round_trip, most_at_median, most) in far.into_iter().chain([near]) {

@@ -188,7 +188,7 @@ impl Script {
             self.cluster().wire.remove(position);
             return render::envelope("✗", &next);
         }
-        let (delivered, effects) = self.cluster().deliver(position).expect("it was there");
+        let (delivered, effects) = self.cluster().deliver(position).expect("the position is in the queue");
         render::envelope("→", &delivered) + &render::effects(delivered.to, &effects)
     }
 
@@ -244,7 +244,7 @@ impl Script {
     fn pass_snapshot(&mut self, arrives: bool) -> String {
         let under_way = self.cluster().snapshots[0].clone();
         let arrow = if arrives { "⇒" } else { "✗" };
-        let (installed, sent) = self.cluster().deliver_snapshot(0, arrives).expect("it was there");
+        let (installed, sent) = self.cluster().deliver_snapshot(0, arrives).expect("the position is in the queue");
         let mut shown = format!("{} {arrow} {} snapshot at {}\n", under_way.from, under_way.to, under_way.meta.last);
         shown += &render::effects(under_way.to, &installed);
         shown + &render::effects(under_way.from, &sent)
@@ -447,7 +447,7 @@ fn every_script_shows_what_it_is_named_after() {
         let reason = match std::panic::catch_unwind(run) {
             Ok(Ok(())) => return None,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "it shows something else".into(),
+            Err(_) => "the output differs, or an assertion failed".into(),
         };
         Some(format!("{}: {reason}", path.file_name().unwrap_or_default().display()))
     };

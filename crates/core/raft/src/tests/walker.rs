@@ -263,7 +263,7 @@ impl Walker {
         leaders.into_iter().map(|(id, _)| id).collect()
     }
 
-    /// A membership near the one in force at `id`.
+    /// The current membership of `id`, with at most one random change.
     fn other_membership(&mut self, id: NodeId) -> Option<Membership> {
         if !self.cluster.is_running(id) {
             return None;

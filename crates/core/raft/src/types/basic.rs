@@ -93,10 +93,10 @@ pub struct Config {
     pub window_weight: usize,
     /// The most unacknowledged appends in flight to one peer, at least 1.
     pub window_messages: usize,
-    /// Above this weight of uncommitted entries, proposals are refused as
+    /// At this weight of uncommitted entries, proposals are refused as
     /// [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
     pub max_uncommitted_weight: usize,
-    /// Above this number of unanswered reads, reads are refused as [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
+    /// At this number of unanswered reads, reads are refused as [`RaftRefusal::Busy`](crate::RaftRefusal::Busy).
     pub max_reads: usize,
     /// The number of consecutive election timeouts for which a voter of higher priority must be healthy before it gets
     /// the leadership. At least 1.

@@ -176,7 +176,7 @@ impl<P: Payload> Envelope<P> {
     }
 }
 
-/// Whether `id` can exist: exactly index 0 has term 0, and the next index does not overflow.
+/// Whether `id` can exist: its term is 0 if and only if its index is 0, and the next index does not overflow.
 pub(crate) fn is_valid_id(id: LogId) -> bool {
     (id.index == Index::ZERO) == (id.term == Term(0)) && id.index.0 < u64::MAX
 }

@@ -37,7 +37,7 @@ impl Span {
     }
 }
 
-/// Entries of any number of logs of one ensemble. The spans ascend, and no two of them touch.
+/// Entries of any number of logs of one ensemble. The spans ascend, and adjacent ones of one term are merged.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Spans(Vec<Span>);
 
@@ -189,6 +189,6 @@ mod tests {
         assert_eq!(holed.first_gap(Index(5), Index(6)), None);
         assert_eq!(holed.first_gap(Index(5), Index(8)), Some((Index(7), Index(8))));
         let hidden = spans(&[(id(0, 0), id(1, 4)), (id(2, 5), id(2, 6))]);
-        assert_eq!(hidden.next_toward(id(0, 0), id(2, 6)), None, "term 2 may begin behind any entry of term 1");
+        assert_eq!(hidden.next_toward(id(0, 0), id(2, 6)), None, "term 2 may begin after any entry of term 1");
     }
 }

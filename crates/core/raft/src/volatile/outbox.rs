@@ -14,7 +14,7 @@ use crate::types::node_id::NodeId;
 /// Effects that the driver has not taken yet.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Outbox<P> {
-    /// Messages get their tickets at the drain, after its write is issued.
+    /// Queued messages. They may depend on the write of the next drain, so `take` assigns their tickets.
     messages: Vec<Envelope<P>>,
     effects: Effects<P>,
 }

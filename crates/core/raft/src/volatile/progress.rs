@@ -12,7 +12,7 @@
 //!
 //! - *Probe* searches for the last shared entry, with one append at a time.
 //! - *Stream* sends without waiting for responses, within a window of bytes and messages.
-//! - *Snapshot* waits for the driver to deliver a snapshot.
+//! - *Snapshot* waits for the driver to deliver a snapshot. A probe that needs compacted entries also leads here.
 //!
 //! `next` is a guess, but only an acknowledgement raises `matched`. `matched` decreases only when the peer rejects an
 //! index that it had acknowledged, which happens after disk damage.
@@ -247,7 +247,7 @@ impl Progress {
 }
 
 impl Inflight {
-    /// Whether another append may be sent.
+    /// Whether another append may be sent, in a window of `weight` bytes and `messages` appends.
     pub(crate) fn has_room(&self, weight: usize, messages: usize) -> bool {
         self.weight < weight && self.sent.len() < messages
     }

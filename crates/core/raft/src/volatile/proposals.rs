@@ -2,7 +2,8 @@
 //!
 //! They are sorted by index and then by term, because a member that led twice may have used an index twice.
 //!
-//! A change of voters takes two entries. Its tag is returned with the second one, even if another leader appends that.
+//! A change of voters takes two entries: a joint membership, then a *settled* one with only the new voters. The tag is
+//! returned with the second entry, even if another leader appends it.
 
 use std::collections::VecDeque;
 
@@ -46,7 +47,7 @@ impl Proposals {
         Some((LogId::new(term, index), tag))
     }
 
-    /// Returns the tag of the change that this committed membership completes. `tag` belongs to the entry itself.
+    /// Returns the tag of the change that this committed membership completes. `tag` is the entry's own, if any.
     /// Changes never overlap, so the next settled membership completes a joint one.
     pub(crate) fn membership_decided(&mut self, membership: &Membership, tag: Option<Tag>) -> Option<Tag> {
         if membership.is_joint() {

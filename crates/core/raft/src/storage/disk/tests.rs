@@ -31,8 +31,8 @@ fn disk() -> Recovered<u8> {
 fn refused(write: Write<u8>) -> Inconsistent {
     let mut disk = disk();
     let before = disk.clone();
-    let error = disk.absorb(write).expect_err("it does not follow");
-    assert_eq!(disk, before, "a refused record changes empty_write");
+    let error = disk.absorb(write).expect_err("the record is inconsistent");
+    assert_eq!(disk, before, "a refused record changes nothing");
     error
 }
 
@@ -46,7 +46,7 @@ fn entries_must_follow_the_end_of_the_log() {
 }
 
 #[test]
-fn entries_must_be_such_as_a_leader_appends() {
+fn a_decreasing_term_or_an_invalid_membership_is_refused() {
     let earlier = Entry { term: Term(1), body: Body::Noop };
     assert_eq!(
         refused(Write { append: vec![earlier].into(), ..empty_write(id(3, 2)) }),
@@ -85,7 +85,7 @@ fn a_cut_stays_above_the_base_and_the_base_does_not_go_back() {
 }
 
 #[test]
-fn a_base_that_the_log_does_not_hold_takes_all_of_it_away() {
+fn a_base_that_the_log_does_not_hold_discards_all_entries() {
     let base = Some(SnapshotMeta { last: id(3, 5), membership: Membership::default() });
     let mut disk = disk();
     disk.absorb(Write { base, ..empty_write(id(3, 5)) }).expect("a snapshot of another history");
@@ -96,7 +96,7 @@ fn a_base_that_the_log_does_not_hold_takes_all_of_it_away() {
 fn a_cut_takes_effect_before_the_base() {
     let base = Some(SnapshotMeta { last: id(3, 2), membership: Membership::default() });
     let mut disk = disk();
-    // Entry 3 is cut, so it is not the one that the snapshot ends with, whatever its term.
+    // Entry 3 is truncated first, so the log no longer holds the snapshot's last entry.
     disk.absorb(Write { cut: Some(Index(3)), base, ..empty_write(id(3, 2)) }).expect("a snapshot");
     assert_eq!((disk.last(), disk.entries.len()), (id(3, 2), 0));
 }

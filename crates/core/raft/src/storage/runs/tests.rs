@@ -10,9 +10,9 @@ enum Change {
     Push,
     PushRun(usize),
     Seal,
-    /// Truncate, at a position given in eighths.
+    /// Truncate, and keep this many eighths of the entries.
     Cut(u64),
-    /// Drop a prefix, given in eighths.
+    /// Drop this many eighths of the entries from the front.
     Forget(u64),
 }
 
@@ -32,7 +32,7 @@ fn entry(number: u64) -> Entry<u8> {
 
 proptest! {
     #[test]
-    fn runs_answer_as_one_list_does(steps in prop::collection::vec(changes(), 1..80)) {
+    fn runs_behave_like_a_plain_list(steps in prop::collection::vec(changes(), 1..80)) {
         let mut base = 7;
         let mut runs: Runs<u8> = Runs::after_base(Index(base));
         let mut list: Vec<Entry<u8>> = Vec::new();
@@ -54,13 +54,13 @@ proptest! {
                 Change::Cut(eighths) => {
                     let first = base + 1 + (end - base) * eighths / 8;
                     runs.cut(Index(first));
-                    list.truncate(usize::try_from(first - base - 1).expect("short"));
+                    list.truncate(usize::try_from(first - base - 1).expect("the list is short"));
                 }
                 Change::Forget(eighths) => {
                     let gone = (end - base) * eighths / 8;
                     base += gone;
                     runs.forget(Index(base));
-                    list.drain(..usize::try_from(gone).expect("short"));
+                    list.drain(..usize::try_from(gone).expect("the list is short"));
                 }
             }
             runs.check(Index(base));

@@ -1,4 +1,4 @@
-//! Tests of the lane that each message takes.
+//! Tests of the lane, or traffic class, of each message.
 
 use super::{Lane, Message};
 use crate::types::basic::{Index, LogId, Term};
