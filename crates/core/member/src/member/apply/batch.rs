@@ -1,0 +1,33 @@
+//! Application of one log entry to a state, and an estimate of its cost.
+
+use state::{Delta, State};
+
+use crate::{Batch, Limits};
+
+/// Puts the rows of one entry into the tables.
+///
+/// # Errors
+/// A delta is of no format that this version knows, in words.
+pub fn apply_batch(state: &mut State, batch: &Batch) -> Result<(), String> {
+    for delta in batch.borrowed_deltas() {
+        state.apply(delta).map_err(|malformed| malformed.to_string())?;
+    }
+    Ok(())
+}
+
+/// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core thread makes.
+pub(in crate::member) fn takes_long<'a>(
+    state: &State,
+    mut deltas: impl Iterator<Item = &'a [u8]> + Clone,
+    limits: &Limits,
+) -> bool {
+    let most = limits.deleted_per_turn as u64;
+    let rows = deltas
+        .clone()
+        .fold(0, |sum: u64, delta| sum.saturating_add(state.unnamed_deletions(delta, most.saturating_sub(sum))));
+    let has_many_edits = |delta: &[u8]| {
+        delta.len() > limits.step_rows
+            && Delta::decode(delta).is_ok_and(|delta| delta.edits().count() > limits.step_rows)
+    };
+    rows > most || deltas.any(has_many_edits)
+}

@@ -1,0 +1,282 @@
+//! The replicated state machine: applies committed entries in order, and publishes the state to readers.
+//!
+//! This room may import `common`, `peers` and `leases`.
+
+mod ahead;
+mod announced;
+pub(super) mod batch;
+mod publication;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft::{Body, Index, NodeId, Raft, Term};
+use state::State;
+
+use self::ahead::Ahead;
+use self::announced::Announcements;
+use self::batch::{apply_batch, takes_long};
+use self::publication::Publication;
+use crate::member::common::environment::Environment;
+use crate::member::common::event::Published;
+use crate::member::leases::ages::{LeaseAges, leases_in};
+use crate::member::peers::Connections;
+use crate::release::FeatureLevel;
+use crate::{Batch, DiaryKind, Members, Now};
+
+/// The committed state, and the work that prepares its next entries.
+///
+/// Invariant: `state` is the state after entry `applied`, unless a repair is about to replace it.
+pub(super) struct StateMachine {
+    state: State,
+    applied: Index,
+    ahead: Ahead,
+    announcements: Announcements,
+    publication: Publication,
+    /// Bytes of the log that this member has applied without having decided them.
+    replayed: u64,
+}
+
+impl StateMachine {
+    pub(super) fn new(state: State, applied: Index) -> StateMachine {
+        StateMachine {
+            publication: Publication::new(applied, &state),
+            state,
+            applied,
+            ahead: Ahead::default(),
+            announcements: Announcements::default(),
+            replayed: 0,
+        }
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(super) fn applied(&self) -> Index {
+        self.applied
+    }
+
+    pub(super) fn replayed(&self) -> u64 {
+        self.replayed
+    }
+
+    /// How much of the log the core may hand out now, of what would be `most` bytes: nothing that takes long and is not prepared.
+    ///
+    /// `leading_term` is the term in which this member decides requests, if it does.
+    pub(super) fn applicable(
+        &mut self,
+        environment: &mut Environment,
+        raft: &Raft<Batch>,
+        most: usize,
+        leading_term: Option<Term>,
+        replaces_state: bool,
+    ) -> usize {
+        let marks = raft.positions();
+        // Another state took the place of the one that it began with.
+        self.ahead.drop_through(marks.applied);
+        let adopts = marks.leads && leading_term == Some(marks.ballot.term);
+        if adopts || most == 0 || marks.applied >= marks.commit || replaces_state {
+            return most;
+        }
+        let mut weight = 0usize;
+        let mut next = None;
+        for (index, entry) in raft.unapplied().take_while(|(index, _)| *index <= marks.commit) {
+            if weight > 0 && weight.saturating_add(entry.weight()) > most {
+                return most;
+            }
+            if let Body::Command(batch) = &entry.body
+                && self.takes_long(environment, batch)
+            {
+                next = Some((index, batch.clone()));
+                break;
+            }
+            weight += entry.weight();
+        }
+        match next {
+            None => most,
+            // What comes before it comes first.
+            Some(_) if weight > 0 => weight,
+            // One is handed out, however heavy it is.
+            Some((index, batch)) => {
+                usize::from(self.ahead.prepare_entry(environment, &self.state, &mut self.announcements, index, &batch))
+            }
+        }
+    }
+
+    /// Whether an entry changes more rows than one turn should.
+    pub(super) fn takes_long(&self, environment: &Environment, batch: &Batch) -> bool {
+        takes_long(&self.state, batch.borrowed_deltas(), &environment.options.limits)
+    }
+
+    /// Moves the applied index to the next entry. The caller then adopts or replays that entry.
+    pub(super) fn advance(&mut self, index: Index) {
+        assert!(index == self.applied.next(), "entries are applied in order, without leaving one out");
+        self.applied = index;
+    }
+
+    /// Takes over a state that was prepared. What it deleted is freed elsewhere if that is much.
+    pub(super) fn adopt(&mut self, environment: &mut Environment, state: State) {
+        let cost = state.freeing_cost(&self.state);
+        let before = std::mem::replace(&mut self.state, state);
+        if cost > environment.options.limits.deleted_per_turn as u64 {
+            environment.effects.discarded.push(before);
+        }
+    }
+
+    /// Applies an entry for which no leader's state is at hand.
+    pub(super) fn replay(&mut self, environment: &mut Environment, index: Index, body: &Body<Batch>) {
+        let Body::Command(batch) = body else { return };
+        self.replayed += body.weight() as u64;
+        if let Some(state) = self.ahead.take_prepared(index) {
+            self.adopt(environment, state);
+        } else if let Err(why) = apply_batch(&mut self.state, batch) {
+            environment.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0));
+        }
+    }
+
+    /// Updates the lease ages after an entry. `edits_before` is the value of [`State::lease_edits`] before that entry.
+    pub(super) fn note_leases(
+        &self,
+        environment: &Environment,
+        lease_ages: &mut LeaseAges,
+        body: &Body<Batch>,
+        edits_before: u64,
+    ) {
+        let Body::Command(batch) = body else { return };
+        if self.state.lease_edits() == edits_before {
+            debug_assert!(leases_in(batch).into_iter().all(|id| self.state.lease(id).is_none()));
+        } else {
+            lease_ages.applied(
+                batch,
+                &self.state,
+                environment.clock.awake(),
+                environment.options.pacing().election_max,
+            );
+        }
+    }
+
+    /// Moves the applied index to the last entry of an installed snapshot.
+    pub(super) fn jump_to(&mut self, index: Index) {
+        assert!(index > self.applied, "a snapshot moves the applied index forward");
+        self.applied = index;
+    }
+
+    /// Installs a state that comes from a snapshot, and returns the previous state.
+    pub(super) fn replace(&mut self, lease_ages: &mut LeaseAges, state: State) -> State {
+        lease_ages.state_replaced();
+        std::mem::replace(&mut self.state, state)
+    }
+
+    /// See [`Ahead::is_preparing`].
+    pub(super) fn is_preparing(&self) -> bool {
+        self.ahead.is_preparing()
+    }
+
+    /// See [`Announcements::has_branch`].
+    pub(super) fn has_branch(&self) -> bool {
+        self.announcements.has_branch()
+    }
+
+    /// See [`Announcements::take_announcement`].
+    pub(super) fn take_announcement(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        now: Now,
+        leader: NodeId,
+        after: u64,
+        delta: Bytes,
+    ) {
+        self.announcements.take_announcement(environment, connections, now, leader, after, delta);
+    }
+
+    /// See [`Announcements::apply_announced`].
+    pub(super) fn apply_announced(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        now: Now,
+        leader: Option<NodeId>,
+    ) {
+        let base = self.ahead.is_empty().then_some((&self.state, self.applied));
+        self.announcements.apply_announced(environment, connections, now, leader, base);
+    }
+
+    /// The state that is committed and applied here.
+    pub(super) fn published(&self, level: &FeatureLevel, term: Term, members: Arc<Members>) -> Published {
+        // Backups are written from it, also on a follower.
+        let mut state = self.state.clone();
+        state.write_as(level.formats());
+        state.enable_tables(|table| level.tables.contains(&table));
+        Published { state, index: self.applied.0, term: term.0, members }
+    }
+
+    /// See [`Publication::take_news`].
+    #[must_use]
+    pub(super) fn take_news(&mut self) -> bool {
+        self.publication.take_news(self.applied)
+    }
+
+    /// Makes the next drain publish the state, although the applied index may be the same.
+    pub(super) fn republish(&mut self) {
+        self.publication.reset_index();
+    }
+
+    /// Reclaims history of the leader's `working` state, or else of the committed state.
+    ///
+    /// Returns whether a new publication would free memory.
+    #[must_use]
+    pub(super) fn reclaim(&mut self, environment: &mut Environment, working: Option<&mut State>) -> bool {
+        // A leader commits states that it prepared before it gave their history back.
+        self.publication.reclaim(environment, working.unwrap_or(&mut self.state)) || !self.state.is_reclaimed()
+    }
+
+    /// See [`Publication::memory_short`].
+    pub(super) fn memory_short(&mut self, environment: &Environment, now: Now) {
+        self.publication.memory_short(environment, &self.state, now);
+    }
+
+    /// See [`Publication::is_defragmenting`].
+    pub(super) fn is_defragmenting(&self) -> bool {
+        self.publication.is_defragmenting()
+    }
+
+    /// Defragments the next rows of the leader's `working` state, or else of the committed state.
+    pub(super) fn defragment(&mut self, environment: &mut Environment, working: Option<&mut State>) {
+        self.publication.defragment(environment, working.unwrap_or(&mut self.state));
+    }
+
+    /// Schedules a publication of the same rows in less memory. A leader passes its fully committed working state.
+    pub(super) fn publish_same_rows(&mut self, settled: Option<&State>) {
+        if let Some(settled) = settled {
+            self.state = settled.clone();
+        }
+        self.publication.mark_reclaimed();
+    }
+
+    /// Flips one bit of a row, for fault injection. Returns whether the committed state has that bit.
+    #[cfg(debug_assertions)]
+    pub(super) fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, how: state::Damage) -> bool {
+        if let Some(state) = self.ahead.state_mut() {
+            state.damage(table, key, bit, how);
+        }
+        self.state.damage(table, key, bit, how)
+    }
+
+    /// The first row that has a value, for fault injection.
+    #[cfg(debug_assertions)]
+    pub(super) fn some_row(&self) -> Option<(state::TableId, Vec<u8>)> {
+        use std::ops::Bound;
+
+        self.state.specs().iter().find_map(|spec| {
+            let mut rows = self.state.range(spec.id, Bound::Unbounded, Bound::Unbounded);
+            while let Some((key, row)) = rows.next() {
+                if !row.value().is_empty() {
+                    return Some((spec.id, key.to_vec()));
+                }
+            }
+            None
+        })
+    }
+}

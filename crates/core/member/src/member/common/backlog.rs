@@ -1,0 +1,220 @@
+//! The requests that wait for a leader's decision. Protocols take turns by bytes and counted work, and so do the connections of one
+//! protocol. It may not know what the requests ask for.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::fair_queue::FairQueue;
+use super::request::{Flow, REQUEST_COST, Request, Requester, Source};
+use crate::ProtocolId;
+
+/// A stream of which a request was dropped is remembered for so many request timeouts. The asker ends
+/// the stream within one; the rest is for what is still on its way, and a way on which nothing arrives for so long is
+/// closed.
+const REMEMBERED: u64 = 10;
+/// How often in one request timeout old requests are looked for.
+const SWEEPS: u64 = 8;
+
+/// What is to be done with the next request.
+pub(in crate::member) enum Next {
+    /// It is its turn.
+    Decide(Request),
+    /// An earlier one of its stream was dropped, so it may not be decided any more.
+    Refuse(Requester),
+}
+
+/// Requests by protocol and connection.
+///
+/// Invariants:
+/// - the asker gives up after its timeout, so what is older is dropped: the backlog is bounded by what the members
+///   may ask in that time;
+/// - **a stream keeps its order or ends**: once one of its requests was dropped, no later one is decided;
+/// - **a protocol waits for at most one step of each other protocol**, unless it has had more than they have.
+#[derive(Default)]
+pub(in crate::member) struct Backlog {
+    queues: Vec<Queue>,
+    /// The virtual time: what the protocol whose turn it was last had had before.
+    now: u64,
+    len: usize,
+    /// Of the requests that wait.
+    bytes: usize,
+    /// Streams of which a request was dropped, and until when each is remembered, in that order.
+    ended: BTreeSet<Source>,
+    forget: VecDeque<(u64, Source)>,
+    /// When old requests are looked for next, in nanoseconds.
+    sweep_at: u64,
+}
+
+/// The requests of one protocol.
+struct Queue {
+    protocol: ProtocolId,
+    requests: FairQueue<Source, Request>,
+    /// The virtual time at which its last turn ended.
+    served: u64,
+}
+
+impl Queue {
+    fn is_ready(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> bool {
+        !self.requests.is_empty() && is_open(self.protocol, self.requests.is_urgent())
+    }
+}
+
+impl Backlog {
+    /// Takes a request, and drops what is older than `timeout` (nanoseconds) by now.
+    pub(in crate::member) fn push(&mut self, request: Request, timeout: u64) {
+        if request.arrived >= self.sweep_at {
+            self.sweep(request.arrived, timeout);
+        }
+        let source = request.source();
+        let is_urgent = request.is_urgent;
+        self.add(&request).push(source, request, is_urgent);
+    }
+
+    /// Takes back a request that needs another step. It stays before the later ones of its stream.
+    pub(in crate::member) fn resume(&mut self, request: Request) {
+        self.add(&request).push_front(request.source(), request);
+    }
+
+    /// The next request of a protocol for which `is_open` holds. That is also told whether the request is urgent.
+    pub(in crate::member) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
+        self.pop_of(self.next_protocol(is_open)?)
+    }
+
+    /// The protocol of the request that [`Backlog::pop`] would give.
+    pub(in crate::member) fn next_protocol(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<ProtocolId> {
+        let ready = self.queues.iter().filter(|queue| queue.is_ready(&is_open));
+        ready.min_by_key(|queue| queue.served).map(|queue| queue.protocol)
+    }
+
+    /// The next request of this protocol.
+    pub(in crate::member) fn pop_of(&mut self, protocol: ProtocolId) -> Option<Next> {
+        let queue = self.queues.iter_mut().find(|queue| queue.protocol == protocol)?;
+        let request = queue.requests.pop(Request::cost)?;
+        self.now = self.now.max(queue.served);
+        queue.served = self.now + request.cost();
+        self.len -= 1;
+        self.bytes -= request.bytes.len();
+        let ended = !request.is_begun() && self.ended.contains(&request.source());
+        Some(if ended { Next::Refuse(request.asker) } else { Next::Decide(request) })
+    }
+
+    /// A decision of this protocol cost so much. `source` asked for it, if anybody did.
+    pub(in crate::member) fn charge(&mut self, protocol: ProtocolId, source: Option<Source>, cost: u64) {
+        let now = self.now;
+        let queue = self.queue(protocol);
+        queue.served = queue.served.max(now).saturating_add(cost);
+        if let Some(source) = source.filter(|_| cost > REQUEST_COST) {
+            queue.requests.charge(source, cost);
+        }
+    }
+
+    /// Whether [`Backlog::pop`] would give a request.
+    pub(in crate::member) fn is_ready(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> bool {
+        self.queues.iter().any(|queue| queue.is_ready(&is_open))
+    }
+
+    /// The arrival of a protocol's oldest request. Flows with a request in steps are left out, because that has no timeout.
+    pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<u64> {
+        let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
+        queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
+    }
+
+    pub(in crate::member) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(in crate::member) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// The askers of the waiting requests that may be asked again.
+    pub(in crate::member) fn into_requesters(self) -> impl Iterator<Item = Requester> {
+        let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
+        requests.filter(|request| !request.is_begun()).map(|request| request.asker)
+    }
+
+    /// Counts a request, and gives the queue that it belongs into.
+    fn add(&mut self, request: &Request) -> &mut FairQueue<Source, Request> {
+        self.len += 1;
+        self.bytes += request.bytes.len();
+        &mut self.queue(request.protocol).requests
+    }
+
+    fn queue(&mut self, protocol: ProtocolId) -> &mut Queue {
+        let position = self.queues.iter().position(|queue| queue.protocol == protocol).unwrap_or_else(|| {
+            self.queues.push(Queue { protocol, requests: FairQueue::default(), served: 0 });
+            self.queues.len() - 1
+        });
+        &mut self.queues[position]
+    }
+
+    /// Drops what nobody waits for any more. A request that was begun is decided to its end.
+    fn sweep(&mut self, now: u64, timeout: u64) {
+        self.sweep_at = now.saturating_add(timeout / SWEEPS);
+        while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
+            self.ended.remove(&stream);
+        }
+        let is_old = |request: &Request| request.arrived < now.saturating_sub(timeout) && !request.is_begun();
+        for old in self.queues.iter_mut().flat_map(|queue| queue.requests.extract(is_old)) {
+            self.len -= 1;
+            self.bytes -= old.bytes.len();
+            if matches!(old.flow, Flow::Stream(_)) && self.ended.insert(old.source()) {
+                self.forget.push_back((now.saturating_add(timeout.saturating_mul(REMEMBERED)), old.source()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use raft::NodeId;
+
+    use super::*;
+    use crate::StreamId;
+
+    const MISMATCH_TIMEOUT: u64 = 1_000;
+
+    fn request(number: u64, stream: u64, arrived: u64) -> Request {
+        let asker = Requester { member: NodeId(2), number };
+        Request::new(asker, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
+    }
+
+    /// What becomes of the requests that wait: a number, negative if it is refused.
+    fn rest(backlog: &mut Backlog) -> Vec<i64> {
+        let mut rest = Vec::new();
+        while let Some(next) = backlog.pop(|_, _| true) {
+            rest.push(match next {
+                Next::Decide(request) => request.asker.number.cast_signed(),
+                Next::Refuse(asker) => -asker.number.cast_signed(),
+            });
+        }
+        rest
+    }
+
+    #[test]
+    fn once_a_request_was_dropped_no_later_one_of_its_stream_is_decided() {
+        let mut backlog = Backlog::default();
+        backlog.push(request(1, 7, 0), MISMATCH_TIMEOUT);
+        backlog.push(request(2, 8, 500), MISMATCH_TIMEOUT);
+        backlog.push(request(3, 7, 600), MISMATCH_TIMEOUT);
+        backlog.push(request(4, 0, 700), MISMATCH_TIMEOUT);
+        // The first one is too old, and the third is of its stream.
+        backlog.push(request(5, 8, 1_001), MISMATCH_TIMEOUT);
+        assert_eq!(rest(&mut backlog), [-3, 2, 4, 5]);
+        // One that was long on its way is refused as well.
+        backlog.push(request(6, 7, 5_000), MISMATCH_TIMEOUT);
+        assert_eq!(rest(&mut backlog), [-6]);
+        backlog.push(request(7, 7, 5_000 + MISMATCH_TIMEOUT * REMEMBERED), MISMATCH_TIMEOUT);
+        assert_eq!(rest(&mut backlog), [7], "it is not remembered for ever");
+        assert!(backlog.ended.is_empty() && backlog.forget.is_empty());
+    }
+
+    #[test]
+    fn requests_without_a_stream_end_nothing() {
+        let mut backlog = Backlog::default();
+        backlog.push(request(1, 0, 0), MISMATCH_TIMEOUT);
+        backlog.push(request(2, 0, 600), MISMATCH_TIMEOUT);
+        backlog.push(request(3, 0, 1_100), MISMATCH_TIMEOUT);
+        assert_eq!(rest(&mut backlog), [2, 3]);
+    }
+}

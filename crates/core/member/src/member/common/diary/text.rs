@@ -1,0 +1,156 @@
+//! Text of Raft's events for the diary, with the members' names. It may not know any time, nor what was seen.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{
+    ElectionKind, InvalidMembership, LogId, Membership, NodeId, RaftRefusal, TallyEnd, TransferCause, VoteRefusal,
+};
+
+/// The names of the members.
+#[derive(Clone, Debug)]
+pub(super) struct Names(BTreeMap<NodeId, String>);
+
+impl Names {
+    pub(super) fn new(names: BTreeMap<NodeId, String>) -> Names {
+        Names(names)
+    }
+
+    /// These names hold from now on, if there are any.
+    pub(super) fn learn(&mut self, names: BTreeMap<NodeId, String>) {
+        if !names.is_empty() {
+            self.0 = names;
+        }
+    }
+
+    /// All members that are named.
+    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.0.keys().copied()
+    }
+
+    pub(super) fn of(&self, id: NodeId) -> String {
+        self.0.get(&id).cloned().unwrap_or_else(|| format!("member {}", id.0))
+    }
+
+    pub(super) fn all_of(&self, ids: &[NodeId]) -> Vec<String> {
+        ids.iter().map(|&id| self.of(id)).collect()
+    }
+
+    pub(super) fn listed(&self, ids: &[NodeId]) -> String {
+        listed(&self.all_of(ids))
+    }
+
+    /// Why a vote is refused; "it" is the one who refuses.
+    pub(super) fn vote_refusal(&self, why: VoteRefusal) -> String {
+        match why {
+            VoteRefusal::TermPassed(term) => format!("it is in term {} already", term.0),
+            VoteRefusal::LeaderAlive(Some(leader)) => format!("it has a live leader, {}", self.of(leader)),
+            VoteRefusal::LeaderAlive(None) => "it waits for a possible leader".into(),
+            VoteRefusal::LogBehind { asker, own } => {
+                format!("its log ends with {}, the candidate's with {}", place(own), place(asker))
+            }
+            VoteRefusal::VotedFor(other) => format!("it voted for {} in that term", self.of(other)),
+            VoteRefusal::Repairing(lost) => {
+                format!("its disk lost entries up to {}, and the candidate's log ends before them", place(lost))
+            }
+        }
+    }
+
+    /// Why a request of the core came to nothing.
+    pub(super) fn refusal(&self, why: RaftRefusal) -> String {
+        match why {
+            RaftRefusal::NotLeader { hint: Some(leader) } => format!("{} is the leader now", self.of(leader)),
+            RaftRefusal::NotLeader { hint: None } => "it lost leadership".into(),
+            RaftRefusal::Overwritten => "another entry was committed in its place".into(),
+            RaftRefusal::Covered => "a snapshot took its place, the outcome is unknown".into(),
+            RaftRefusal::Busy { waiting, limit } => {
+                format!("too many requests: {waiting} are queued, the limit is {limit}")
+            }
+            RaftRefusal::Transferring { to } => format!("leadership is being transferred to {}", self.of(to)),
+            RaftRefusal::NotReady => "it has not committed an entry of its term yet".into(),
+            RaftRefusal::ChangeInFlight => "another membership change is in progress".into(),
+            RaftRefusal::Invalid(invalid) => format!("invalid membership: {}", self.invalid(invalid)),
+            RaftRefusal::NotCaughtUp(id) => format!("{} is not caught up; add it as a learner first", self.of(id)),
+            RaftRefusal::WouldLoseQuorum { healthy, needed } => {
+                format!("only {healthy} of the new voters are alive and caught up, {needed} are needed")
+            }
+            RaftRefusal::NoSuccessor(Some(id)) => format!("{} is not a reachable voter", self.of(id)),
+            RaftRefusal::NoSuccessor(None) => "no other voter is reachable".into(),
+            RaftRefusal::TransferTimedOut { to } => {
+                format!("{} did not take over within an election timeout", self.of(to))
+            }
+        }
+    }
+
+    fn invalid(&self, why: InvalidMembership) -> String {
+        match why {
+            InvalidMembership::NoVoters => "it has no voter".into(),
+            InvalidMembership::VoterAndLearner(id) => format!("{} is both voter and learner", self.of(id)),
+            InvalidMembership::PriorityOfStranger(id) => {
+                format!("{} has a priority but is not a member", self.of(id))
+            }
+            InvalidMembership::ZeroPriority(id) => {
+                format!("priority 0 of {} is the default: leave it out", self.of(id))
+            }
+            InvalidMembership::Joint => "a joint membership cannot be requested".into(),
+        }
+    }
+
+    /// Who takes part: "voters m1, m2 and m3; learner m4".
+    pub(super) fn membership(&self, membership: &Membership) -> String {
+        let set = |ids: &BTreeSet<NodeId>| self.listed(&ids.iter().copied().collect::<Vec<_>>());
+        let mut words = format!("voters {}", set(&membership.voters));
+        if membership.is_joint() {
+            words += &format!(" together with the majority of {}", set(&membership.outgoing));
+        }
+        for (&id, learner) in &membership.learners {
+            words += &format!("; learner {}", self.of(id));
+            words += if learner.promote { ", to become a voter" } else { "" };
+        }
+        for (&id, priority) in &membership.priorities {
+            words += &format!("; {} has priority {priority}", self.of(id));
+        }
+        words
+    }
+}
+
+/// "m1, m2 and m3", or "none".
+fn listed(names: &[String]) -> String {
+    match names {
+        [] => "none".into(),
+        [only] => only.clone(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
+}
+
+/// An entry's place for people.
+pub(in crate::member) fn place(id: LogId) -> String {
+    format!("entry {} of term {}", id.index.0, id.term.0)
+}
+
+/// Why leadership is handed over; "it" is the one who does.
+pub(super) fn transfer(why: TransferCause) -> &'static str {
+    match why {
+        TransferCause::Asked => "requested",
+        TransferCause::DiskStalled => "slow disk: a write exceeded the election timeout",
+        TransferCause::Preferred => "the new leader has a higher priority",
+        TransferCause::Removed => "the old leader is no longer a voter",
+    }
+}
+
+pub(super) fn election_kind(kind: ElectionKind) -> &'static str {
+    match kind {
+        ElectionKind::PreVote => "pre-vote",
+        ElectionKind::Vote => "vote",
+    }
+}
+
+/// How an asking for votes ended, told of the one who asked.
+pub(super) fn tally_end(end: TallyEnd, kind: ElectionKind, term: u64) -> String {
+    let kind = election_kind(kind);
+    match end {
+        TallyEnd::Won => format!("won the {kind} for term {term}"),
+        TallyEnd::Lost => format!("lost the {kind} for term {term}"),
+        TallyEnd::TimedOut => format!("timed out in the {kind} for term {term}"),
+        TallyEnd::Overtaken => format!("stopped the {kind} for term {term}: there is a leader or a later term"),
+    }
+}

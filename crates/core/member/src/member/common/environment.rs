@@ -1,0 +1,72 @@
+//! The configuration, the clock and the outputs that every room uses.
+
+use raft::LogId;
+
+use super::diary::writer::DiaryWriter;
+use super::event::MemberEffects;
+use crate::clock::AwakeClock;
+use crate::message::LeaderRequest;
+use crate::{DiaryKind, MemberOptions, Now, Protocols};
+
+/// How much of the log a turn applies at most, in bytes, so that a member whose state is far behind hears the others and is
+/// heard all the while. Less where entries are to be smaller; one entry is applied however long it is.
+const APPLIED_PER_TURN: usize = 1024 * 1024;
+
+/// A member's configuration, clock and outputs. The fields are open, so that a room can borrow them separately.
+pub(in crate::member) struct Environment {
+    pub(in crate::member) options: MemberOptions,
+    pub(in crate::member) protocols: Protocols,
+    pub(in crate::member) clock: AwakeClock,
+    pub(in crate::member) diary: DiaryWriter,
+    /// The effects since the last drain.
+    pub(in crate::member) effects: MemberEffects,
+    /// The status has changed, so the next drain reports it.
+    pub(in crate::member) status_due: bool,
+    /// More work waits than one turn should do.
+    pub(in crate::member) hurried: bool,
+    request_timeout: u64,
+}
+
+impl Environment {
+    pub(in crate::member) fn new(
+        options: MemberOptions,
+        protocols: Protocols,
+        log_end: LogId,
+        now: Now,
+    ) -> Environment {
+        let names = options.members.iter().map(|member| (member.id, member.name.clone())).collect();
+        let mut clock = AwakeClock::default();
+        clock.advance(now);
+        Environment {
+            protocols,
+            clock,
+            diary: DiaryWriter::new(options.id, names, log_end, now),
+            effects: MemberEffects::default(),
+            status_due: true,
+            hurried: false,
+            request_timeout: u64::try_from(options.limits.request_timeout.as_nanos()).unwrap_or(u64::MAX),
+            options,
+        }
+    }
+
+    /// How long a request may wait for its response, in nanoseconds.
+    pub(in crate::member) fn request_timeout(&self) -> u64 {
+        self.request_timeout
+    }
+
+    /// How much of the log a turn may apply, in bytes.
+    pub(in crate::member) fn applied_per_turn(&self) -> usize {
+        self.options.limits.entry_bytes.min(APPLIED_PER_TURN)
+    }
+
+    /// Whether a question is a request that waits behind no data.
+    pub(in crate::member) fn is_urgent(&self, question: &LeaderRequest) -> bool {
+        matches!(question, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
+    }
+
+    /// The member must stop.
+    pub(in crate::member) fn fail(&mut self, kind: DiaryKind, why: String) {
+        self.diary.note(kind, format!("stops by itself: {why}"));
+        self.effects.fatal = Some(why);
+    }
+}

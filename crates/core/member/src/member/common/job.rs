@@ -1,0 +1,100 @@
+//! One call of a protocol for a decision, on the core thread or on another one. It may not know what becomes of the decision.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use state::{LeaseId, State, Work};
+
+use super::request::Request;
+use crate::containment::{Interruption, contain};
+use crate::{Context, Limits, Protocol, Step};
+
+/// What is to be decided.
+#[derive(Clone)]
+pub(in crate::member) enum Task {
+    /// The next step of a request.
+    Request(Request),
+    /// The end of a lease that ran out, and whether this leader ever renewed it.
+    Expiry(LeaseId, bool),
+}
+
+/// Everything that a call depends on beside the task and the state.
+#[derive(Clone, Copy)]
+pub(in crate::member) struct Call {
+    pub(in crate::member) context: Context,
+    pub(in crate::member) unix_milliseconds: u64,
+    /// The cost at which the call is interrupted.
+    pub(in crate::member) limit: u64,
+    /// Rows beyond which a deletion is only written into the delta.
+    pub(in crate::member) deleted_at_once: usize,
+}
+
+/// What a call decided.
+#[derive(Clone)]
+pub(in crate::member) struct Decided {
+    /// None for an expiry.
+    pub(in crate::member) step: Option<Step>,
+    pub(in crate::member) delta: Option<Bytes>,
+    /// The state lacks a deletion that the delta has.
+    pub(in crate::member) is_postponed: bool,
+}
+
+impl Task {
+    /// Decides on `state`, which is of no use after an error.
+    pub(in crate::member) fn run(
+        &self,
+        protocol: &dyn Protocol,
+        state: &mut State,
+        call: &Call,
+        limits: &Limits,
+    ) -> (Result<Decided, Interruption>, Work) {
+        let decide = || {
+            let mut transaction = state.begin(call.unix_milliseconds);
+            transaction.postpone_above(call.deleted_at_once);
+            transaction.keep_decisions(limits.decision_records);
+            // Half of a change leaves room for the last item, and for the edits around the bytes.
+            transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);
+            let step = match self {
+                Task::Request(request) => {
+                    let step = protocol.step(&call.context, &mut transaction, &request.bytes, &request.cursor);
+                    assert!(step != Step::More(Bytes::new()), "a cursor is not empty");
+                    Some(step)
+                }
+                Task::Expiry(lease, _) => {
+                    protocol.expire(&call.context, &mut transaction, *lease);
+                    None
+                }
+            };
+            let is_postponed = transaction.is_postponed();
+            Decided { step, delta: transaction.finish(), is_postponed }
+        };
+        Work::of(|| contain(protocol.id(), call.limit, decide))
+    }
+}
+
+/// A decision that takes too long for the core thread. It runs on a copy of the state, on any thread.
+pub struct Job {
+    pub(in crate::member) number: u64,
+    pub(in crate::member) protocol: Arc<dyn Protocol>,
+    pub(in crate::member) task: Task,
+    pub(in crate::member) state: State,
+    pub(in crate::member) call: Call,
+    pub(in crate::member) limits: Limits,
+}
+
+/// What a [`Job`] came to.
+#[derive(Clone)]
+pub struct JobResult {
+    /// That of the job. It is random, so that no later leader takes the result for its own.
+    pub(in crate::member) number: u64,
+    pub(in crate::member) decided: Result<Decided, Interruption>,
+    pub(in crate::member) work: Work,
+}
+
+impl Job {
+    /// Calls the protocol on the job's copy of the state.
+    pub(super) fn execute(mut self) -> JobResult {
+        let (decided, work) = self.task.run(self.protocol.as_ref(), &mut self.state, &self.call, &self.limits);
+        JobResult { number: self.number, decided, work }
+    }
+}

@@ -1,0 +1,13 @@
+//! Types that several rooms share: events and effects, requests and their queues, the diary, and the environment.
+//!
+//! This room imports no other room.
+
+pub(super) mod backlog;
+pub(super) mod diary;
+pub(super) mod environment;
+pub(super) mod event;
+pub(super) mod fair_queue;
+pub(super) mod job;
+pub(super) mod quorum;
+pub(super) mod random;
+pub(super) mod request;

@@ -1,0 +1,58 @@
+//! Eviction of log entries from memory.
+//!
+//! Invariant: **the memory of the log does not depend on how far another member is behind.** Each member evicts by itself.
+//! `raft::fetch` has the rules that make this safe.
+
+use raft::{Index, Input, NodeId, Raft};
+
+use crate::member::common::environment::Environment;
+use crate::member::peers::Connections;
+use crate::release::HELD_VERSION;
+use crate::{Batch, Limits, PeerMessage};
+
+/// This multiple of `Limits::log_memory_bytes` may stay for a short lag, so that a busy ensemble reads no disk.
+const LAG_FACTOR: usize = 8;
+/// Bytes of entries under way to one follower, at most.
+const WINDOW_BYTES_MAX: usize = 8 << 20;
+
+/// Bytes of entries under way to one follower. They must fit its queue, or each catch-up would drop the connection.
+pub(super) fn window_bytes(limits: &Limits) -> usize {
+    (limits.peer_queue_bytes / 2).clamp(1, WINDOW_BYTES_MAX)
+}
+
+/// Evicts the entries that exceed the log's memory limit.
+pub(super) fn trim_log_memory(environment: &mut Environment, raft: &mut Raft<Batch>, applied: Index) {
+    let kept = usize::try_from(environment.options.limits.log_memory_bytes).unwrap_or(usize::MAX);
+    let lagging = kept.saturating_mul(LAG_FACTOR).min(window_bytes(&environment.options.limits)).max(kept);
+    if let Some(index) = raft.evictable(kept, lagging) {
+        raft.step(Input::Forget(index));
+        // The next drain asks for an evicted entry that is needed.
+        environment.hurried |= index > applied;
+    }
+}
+
+/// Followers commit without the leader's disk. If that disk is the slowest, its entries would fill the memory.
+#[must_use]
+pub(super) fn is_disk_behind(environment: &Environment, raft: &Raft<Batch>) -> bool {
+    let most = window_bytes(&environment.options.limits);
+    let unwritten = raft.entries_after(raft.durable_to()).take_while(|(index, _)| *index <= raft.applied());
+
+    raft.held_weight() >= most && unwritten.map(|(_, entry)| entry.weight()).sum::<usize>() >= most
+}
+
+/// Members of older releases cannot read entries back. They evict when the leader says that all disks hold an entry.
+pub(super) fn announce_held(
+    environment: &mut Environment,
+    raft: &Raft<Batch>,
+    connections: &Connections,
+    announced: &mut Index,
+) {
+    let index = raft.held_by_all().unwrap_or(Index::ZERO).min(raft.held_from());
+    if index <= *announced {
+        return;
+    }
+    *announced = index;
+    let understands = |peer: &NodeId| connections.of(*peer).is_some_and(|release| release.newest >= HELD_VERSION);
+    let others = connections.connected().iter().copied().filter(understands);
+    environment.effects.send.extend(others.map(|peer| (peer, PeerMessage::Held { index: index.0 })));
+}

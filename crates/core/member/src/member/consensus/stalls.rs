@@ -1,0 +1,179 @@
+//! Process stalls of members, and the time that they add to the election timeout. It may not know why a process did not run.
+//!
+//! On a starved machine a leader may get no turn for longer than an election timeout. It is deposed, and soon its successor
+//! stands still as well. So each member measures stalls: its own turns that come late, and the silence of a leader that was
+//! there all along, for its connection stood. The election timeout grows by the longest stall of late, up to a bound, and
+//! shrinks again when none follows. A killed leader's connection breaks, which is evidence: no such election waits.
+
+use raft::{NodeId, SoftState, TimerSettings, Timers};
+
+use crate::clock::MILLISECOND;
+use crate::member::common::environment::Environment;
+use crate::{DiaryKind, Now};
+
+/// A stall is forgotten by half in this time, in nanoseconds.
+const HALF_LIFE: u64 = 60_000 * MILLISECOND;
+/// The allowance is at most so many times `timing.election_max`.
+const ALLOWANCE_MAX: u64 = 3;
+/// What is shorter is not looked at, in nanoseconds: this is done for every message.
+const STALL_MIN: u64 = 10 * MILLISECOND;
+/// Silence is a stall from so many heartbeats on.
+const HEARTBEATS_MISSED: u64 = 3;
+
+/// Stalls that this member measured.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Stalls {
+    /// The longest stall of late, in nanoseconds, and when it was measured.
+    longest: (u64, u64),
+    /// The newest turn, in nanoseconds.
+    turn: u64,
+    /// The leader, and when it was heard last.
+    leader: Option<(NodeId, u64)>,
+    /// The leader before it, whose connection stands, and when it was heard last.
+    former: Option<(NodeId, u64)>,
+    /// The allowance that the diary tells of.
+    told: u64,
+}
+
+impl Stalls {
+    /// A turn begins that was due at `deadline` at the latest. Says how long the member stood still.
+    fn turn(&mut self, now: u64, deadline: u64) -> u64 {
+        let before = std::mem::replace(&mut self.turn, now);
+        now.saturating_sub(deadline.max(before))
+    }
+
+    /// A peer speaks, while `leader` is known to lead. Says how long a leader was silent with its connection standing.
+    fn heard(&mut self, now: u64, from: NodeId, leader: Option<NodeId>) -> u64 {
+        let silence = |one: Option<(NodeId, u64)>| one.filter(|(id, _)| *id == from).map(|(_, at)| now - at.min(now));
+        let silent = silence(self.leader).max(silence(self.former)).unwrap_or(0);
+        if self.former.is_some_and(|(id, _)| id == from) {
+            self.former = None;
+        }
+        if leader == Some(from) {
+            self.former = self.leader.filter(|(id, _)| *id != from).or(self.former);
+            self.leader = Some((from, now));
+        } else if self.leader.is_some_and(|(id, _)| id == from) {
+            self.leader = None;
+        }
+        silent
+    }
+
+    /// A connection broke: silence says nothing any more.
+    pub(super) fn lost(&mut self, peer: NodeId) {
+        self.leader = self.leader.filter(|(id, _)| *id != peer);
+        self.former = self.former.filter(|(id, _)| *id != peer);
+    }
+
+    fn note(&mut self, now: u64, stall: u64, timing: TimerSettings) {
+        if stall >= timing.heartbeat.saturating_mul(HEARTBEATS_MISSED) && stall >= self.allowance(now, timing) {
+            self.longest = (stall, now);
+        }
+    }
+
+    /// The allowance of the newest turn, in milliseconds.
+    pub(super) fn allowance_milliseconds(&self, timing: TimerSettings) -> u64 {
+        self.allowance(self.turn, timing) / MILLISECOND
+    }
+
+    /// How much longer elections wait at present, in nanoseconds.
+    fn allowance(&self, now: u64, timing: TimerSettings) -> u64 {
+        let (longest, at) = self.longest;
+        let halvings = u32::try_from(now.saturating_sub(at) / HALF_LIFE).unwrap_or(u32::MAX);
+        let left = longest.min(timing.election_max.saturating_mul(ALLOWANCE_MAX)).checked_shr(halvings).unwrap_or(0);
+        if left < timing.heartbeat { 0 } else { left }
+    }
+
+    /// A turn begins: a member that had none for long waits longer for others.
+    pub(super) fn check_own_stall(&mut self, environment: &mut Environment, timers: &mut Timers, now: Now) {
+        let stall = self.turn(now.nanoseconds, timers.next());
+        self.check_stall(environment, timers, now, stall, environment.options.id);
+    }
+
+    /// A peer speaks: a leader that was silent and is there may be so again.
+    pub(super) fn check_stall_of(
+        &mut self,
+        environment: &mut Environment,
+        timers: &mut Timers,
+        soft_state: &SoftState,
+        now: Now,
+        peer: NodeId,
+    ) {
+        let silent = self.heard(now.nanoseconds, peer, soft_state.leader);
+        if silent >= STALL_MIN {
+            self.check_stall(
+                environment,
+                timers,
+                now,
+                silent.saturating_sub(environment.options.pacing().heartbeat),
+                peer,
+            );
+        }
+    }
+
+    pub(super) fn check_stall(
+        &mut self,
+        environment: &mut Environment,
+        timers: &mut Timers,
+        now: Now,
+        stall: u64,
+        of: NodeId,
+    ) {
+        if stall < STALL_MIN && self.longest.0 == 0 {
+            return;
+        }
+        let timing = environment.options.pacing();
+        self.note(now.nanoseconds, stall, timing);
+        let allowance = self.allowance(now.nanoseconds, timing);
+        timers.allow(allowance);
+        if allowance == 0 {
+            self.told = 0;
+        } else if allowance > self.told.saturating_add(self.told / 4) {
+            self.told = allowance;
+            environment.status_due = true;
+            let longer = allowance / MILLISECOND;
+            let stood = stall / MILLISECOND;
+            let name = environment.diary.name(of);
+            let text = format!("election timeout extended by {longer} ms: {name} paused for {stood} ms");
+            environment.diary.note(DiaryKind::Patience, text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADER: NodeId = NodeId(1);
+    const NEXT: NodeId = NodeId(2);
+
+    #[test]
+    fn the_allowance_follows_the_longest_stall_is_bounded_and_decays() {
+        let timing = TimerSettings::default();
+        let mut stalls = Stalls::default();
+        let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing) / MILLISECOND;
+        stalls.note(0, 2 * timing.heartbeat, timing);
+        assert_eq!(allowance(&stalls, 0), 0, "that is no stall");
+        stalls.note(0, 500 * MILLISECOND, timing);
+        stalls.note(1, 200 * MILLISECOND, timing);
+        assert_eq!(allowance(&stalls, 2), 500);
+        assert_eq!(allowance(&stalls, HALF_LIFE), 250);
+        assert_eq!(allowance(&stalls, 4 * HALF_LIFE), 0, "less than a heartbeat is nothing");
+        stalls.note(0, u64::MAX, timing);
+        assert_eq!(allowance(&stalls, 0), ALLOWANCE_MAX * timing.election_max / MILLISECOND);
+        assert_eq!(allowance(&stalls, u64::MAX), 0);
+    }
+
+    #[test]
+    fn silence_counts_only_of_a_leader_whose_connection_stands() {
+        let mut stalls = Stalls::default();
+        assert_eq!(stalls.heard(10, LEADER, Some(LEADER)), 0);
+        assert_eq!(stalls.heard(11, NEXT, Some(LEADER)), 0);
+        assert_eq!(stalls.heard(60, LEADER, Some(LEADER)), 50);
+        // It is deposed meanwhile, and comes back.
+        assert_eq!(stalls.heard(700, NEXT, Some(NEXT)), 0);
+        assert_eq!(stalls.heard(900, LEADER, Some(NEXT)), 840);
+        assert_eq!(stalls.heard(5_000, LEADER, Some(NEXT)), 0, "it leads no more, and need not speak");
+        stalls.lost(NEXT);
+        assert_eq!(stalls.heard(9_000, NEXT, Some(NEXT)), 0, "its process is another one");
+    }
+}

@@ -1,0 +1,409 @@
+//! Dispatch of events and peer messages to the rooms, and the periodic checks.
+
+use raft::{Envelope, Index, Input, NodeId, Role, TimerEvent};
+use state::LeaseId;
+
+use super::Member;
+use crate::join::JoinRequest;
+use crate::member::common::event::{Answer, Archived, Event, RequestTag, SnapshotTransferStep};
+use crate::member::common::request::{Request, Requester};
+use crate::member::health::fitness::judge_peer;
+use crate::member::membership::state::numbered;
+use crate::member::repair::digests::Claim;
+use crate::member::requests::{Staleness, forward_touch, tell};
+use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse};
+use crate::{Batch, DiaryKind, Now, PeerMessage, Reason, StreamId};
+
+impl Member {
+    /// Takes in one event.
+    pub fn step(&mut self, now: Now, event: Event) {
+        let Member { environment, consensus, connections, machine, .. } = self;
+        environment.clock.advance(now);
+        self.requests.set_now(now);
+        environment.diary.turn(now, consensus.next_timer());
+        consensus.check_own_stall(environment, now);
+        match event {
+            Event::Tick => self.tick(now),
+            Event::Peer { from, message } => self.received(now, from, message),
+            Event::PeerRelease { peer, release } => connections.met(peer, release),
+            Event::PeerHasData { peer, has_data } => self.cluster.bootstrap.peer_has_data(
+                environment,
+                consensus,
+                machine,
+                &self.cluster.state,
+                peer,
+                has_data,
+            ),
+            Event::DialFailed { peer, refusal } => self.cluster.bootstrap.dial_failed(environment, peer, refusal),
+            Event::Connected(peer) => self.connection_made(peer),
+            Event::ConnectionLost(peer) => self.connection_lost(peer),
+            Event::Receiving(peer) => self.progress.note_receiving(environment, consensus, peer),
+            Event::Written(ticket) => self.written(now, ticket),
+            Event::Fetched { fetch, entries } => self.fetched(now, fetch, entries),
+            Event::Synced { newest, worst } => environment.diary.synced(newest, worst),
+            Event::Submit { tag, protocol, client, stream, request } => {
+                self.post(now, tag, stream, LeaderRequest::Decide { protocol, client, stream, request });
+            }
+            Event::JobDone(result) => self.leader.job_done(result),
+            Event::Barrier { tag } => {
+                self.requests.count_barrier();
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Barrier);
+            }
+            Event::Renew { tag, lease } => {
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: true });
+            }
+            Event::Remaining { tag, lease } => {
+                self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: false });
+            }
+            Event::Touched { leases } => self.touched(leases),
+            Event::Break { stream } => self.requests.forwarder.break_off(stream),
+            Event::Forget { stream } => self.requests.forwarder.forget(stream),
+            Event::SnapshotWritten { meta } => self.storage.snapshot_written(
+                environment,
+                consensus,
+                connections,
+                meta,
+                self.repair.state.is_under_way(),
+            ),
+            Event::SnapshotFailed { why } => self.snapshot_failed(now, &why),
+            Event::Decayed => self.decayed(now),
+            Event::SnapshotReceived { meta, state } => self.snapshot_received(now, meta, *state),
+            Event::SnapshotSent { to, at, delivered } => {
+                self.storage.catch_up.snapshot_sent(consensus, to, at, delivered);
+            }
+            Event::Change { tag, change } => self.post(now, tag, StreamId::NONE, LeaderRequest::Change(change)),
+            Event::FinishUpgrade { tag } => self.post(now, tag, StreamId::NONE, LeaderRequest::FinishUpgrade),
+            Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, LeaderRequest::Lead { to }),
+            Event::Unfit(is_unfit) => connections.announce_fitness(environment, is_unfit),
+            Event::GiveWay { to, why } => consensus.give_way(environment, to, why, self.leader.is_active()),
+            Event::Removed { by } => self.cluster.state.expelled(environment, consensus, connections, now, by),
+            Event::Numbered { number } => numbered(environment, consensus, number),
+            Event::FolderRefused { by } => {
+                self.cluster.joining.folder_refused(environment, consensus, &mut self.cluster.state, by);
+            }
+            Event::Join { tag, request } => self.join(now, tag, &request),
+            Event::NextJoinRequest { tag } => self.next_join_request(tag),
+            Event::JoinAnswered { reason } => self.cluster.joining.join_answered(environment, consensus, &reason),
+            Event::Resign => {
+                consensus.transfer_leadership(None);
+            }
+            #[cfg(debug_assertions)]
+            Event::Damage(how) => self.damage_some_row(how),
+            Event::DamageFound { what } => environment.diary.note(DiaryKind::Damage, what),
+            Event::SnapshotTransfer { peer, sending, step } => self.transfer(now, peer, sending, step),
+            Event::CorruptionFound(corruption) => self.storage.corruption_found(environment, &corruption),
+            Event::Archived(archived) => self.archived(now, archived),
+            Event::CorruptionGone { file } => self.storage.scrub.corruption_gone(environment, &file),
+            Event::Scrubbed { files, bytes } => self.storage.scrub.scrubbed(environment, now, files, bytes),
+            Event::DiskMeasured(usage) => {
+                self.storage.disks.disk_measured(environment, connections, machine, &self.cluster.state, usage);
+            }
+            Event::MemoryShort => machine.memory_short(environment, now),
+            Event::DiskShort(shortage) => {
+                self.storage.disk_short(environment, connections, machine, now, shortage);
+                self.check_disk_space(now);
+            }
+            Event::LogFailed { why } => environment.fail(DiaryKind::Fatal, format!("the log failed: {why}")),
+            Event::Stop => {
+                environment.diary.note(DiaryKind::Stopped, "shuts down on request".into());
+                self.requests.forwarder.stop(&Reason::Stopping);
+            }
+        }
+    }
+
+    fn received(&mut self, now: Now, from: NodeId, message: PeerMessage) {
+        self.environment.diary.heard(from);
+        self.consensus.check_stall_of(&mut self.environment, now, from);
+        let conflict = self.consensus.conflicts_with(&mut self.environment, from, &message);
+        if self.stops_at(conflict) {
+            return;
+        }
+        if self.consensus.soft_state().leader == Some(from) && matches!(message, PeerMessage::Raft(_)) {
+            self.lease_ages.count_lease_time(&self.environment, self.consensus.soft_state().term);
+        }
+        self.progress.note_message(&mut self.environment, &self.consensus, from, &message);
+        let Member { environment, consensus, connections, machine, .. } = self;
+        match message {
+            PeerMessage::Raft(envelope) => self.received_raft(now, from, envelope),
+            PeerMessage::Forward { number, term, question } => {
+                self.received_request(now, Requester { member: from, number }, term, question);
+            }
+            PeerMessage::ForwardResponse { number, outcome } => {
+                self.requests.told(environment, consensus, machine, now, from, (number, outcome));
+            }
+            PeerMessage::Touch { leases } => self.leader.touched_here(environment, &self.lease_ages, &leases),
+            PeerMessage::Ping { number } => environment.effects.send.push((from, PeerMessage::Pong { number })),
+            PeerMessage::Pong { number } => environment.diary.answered(from, number),
+            PeerMessage::Progress(report) => {
+                self.progress.handle_progress(environment, consensus, now, from, report);
+                if consensus.soft_state().role == Role::Leader {
+                    self.judge_peer(from);
+                }
+            }
+            PeerMessage::BulkPing => {}
+            PeerMessage::Digest { index, hash } => self.handle_digest(now, Claim { from, index, hash }),
+            PeerMessage::Compare { index, hash } => self.handle_compare(now, Claim { from, index, hash }),
+            PeerMessage::Compared { index, hash } => self.handle_compared(now, Claim { from, index, hash }),
+            PeerMessage::Space { room } => self.peer_short(from, room),
+            PeerMessage::HistoryRoom { bytes } => self.storage.disks.peer_measured(connections, from, bytes),
+            PeerMessage::Unfit { is_unfit } => self.peer_unfit(from, is_unfit),
+            // The transport hands these to the front ends.
+            PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}
+            PeerMessage::Repair(message) => {
+                let snapshot = self.storage.snapshots.snapshot_for_repairs(self.repair.state.is_under_way());
+                self.repair.log.handle_repair(environment, consensus, connections, from, message, snapshot);
+            }
+            PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
+            // Only older releases need it.
+            PeerMessage::Held { .. } => {}
+            PeerMessage::Announce { after, delta } => {
+                machine.take_announcement(environment, connections, now, from, after, delta);
+            }
+            PeerMessage::Branched { after } => {
+                if let Some(leading) = self.leader.active_mut() {
+                    leading.branched(from, Some(after));
+                }
+            }
+        }
+    }
+
+    /// Passes a message to Raft, unless this member must stay out of consensus for now.
+    fn received_raft(&mut self, now: Now, from: NodeId, envelope: Envelope<Batch>) {
+        let Member { environment, consensus, machine, cluster, .. } = self;
+        let message = &envelope.message;
+        if cluster.state.waits()
+            || cluster.bootstrap.is_early_bootstrap(environment, consensus, machine, &cluster.state, message)
+            || cluster.holds_back(environment, consensus, machine, now, message)
+        {
+            return;
+        }
+        cluster.joining.heard(from);
+        consensus.check_confirmation(environment, now, from, &envelope);
+        // The connection identifies the sender. The envelope's own claim does not count.
+        consensus.step(Input::Received(Envelope { from, ..envelope }));
+    }
+
+    /// Takes a request that a peer has forwarded to the leader of `term`.
+    fn received_request(&mut self, now: Now, asker: Requester, term: u64, question: LeaderRequest) {
+        // Only in the term it was meant for: the questions before it went to the leader of that term.
+        let leads = self.leader.active().is_some_and(|leading| leading.term().0 == term);
+        match question {
+            question if leads => {
+                let is_urgent = self.environment.is_urgent(&question);
+                self.answer(now, asker, question, is_urgent);
+            }
+            LeaderRequest::Decide { protocol, client, stream, request }
+                if self.leader.will_lead(&self.consensus, term) =>
+            {
+                self.leader.keep_for_later(
+                    &self.environment,
+                    Request::new(asker, protocol, client, stream, request, now.nanoseconds),
+                );
+            }
+            _ => tell(&mut self.environment, &self.connections, asker, LeaderResponse::Declined(Decline::NotLeader)),
+        }
+    }
+
+    fn post(&mut self, now: Now, tag: RequestTag, stream: StreamId, request: LeaderRequest) {
+        let staleness = Staleness {
+            is_far_behind: self.storage.catch_up.is_far_behind(&self.machine, self.leader.is_active()),
+            is_lag_overdue: self.progress.is_lag_overdue(&self.environment, &self.consensus),
+        };
+        self.requests.post(&self.environment, now, tag, stream, request, staleness);
+    }
+
+    fn touched(&mut self, leases: Vec<LeaseId>) {
+        if self.leader.is_active() {
+            self.leader.touched_here(&self.environment, &self.lease_ages, &leases);
+        } else {
+            forward_touch(&mut self.environment, &self.consensus, &self.connections, leases);
+        }
+    }
+
+    fn tick(&mut self, now: Now) {
+        let late = now.nanoseconds.saturating_sub(self.consensus.next_timer());
+        if self.leader.is_active() && late > self.environment.options.pacing().heartbeat {
+            self.leader.note_late_heartbeat();
+        }
+        if self.consensus.next_timer() <= now.nanoseconds {
+            // What was heard in this very turn may have restarted the timers: a leader's word, a vote that was given.
+            let effects = self.drain_core(0);
+            self.absorb(now, effects);
+        }
+        while let Some(edge) = self.consensus.due_timer(now) {
+            // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
+            let campaigns = edge == TimerEvent::ElectionTimeout && self.consensus.soft_state().role != Role::Leader;
+            let waits = self.cluster.state.waits()
+                || self.cluster.bootstrap.delays_bootstrap(
+                    &self.environment,
+                    &self.consensus,
+                    &self.machine,
+                    &self.cluster.state,
+                )
+                || self.progress.is_unfit_to_campaign(&self.environment);
+            let waits = waits || self.consensus.conflict().is_some();
+            let passes = campaigns
+                && (waits
+                    || self.repair.state.lets_pass()
+                    || self.storage.space.lets_others_campaign(&self.environment, &self.consensus, &self.connections));
+            if !passes {
+                self.consensus.step(edge.into());
+            }
+        }
+        if now.nanoseconds >= self.upkeep_at {
+            self.upkeep(now);
+        }
+    }
+
+    /// The periodic checks, once in every heartbeat interval.
+    fn upkeep(&mut self, now: Now) {
+        self.upkeep_at = now.nanoseconds.saturating_add(self.environment.options.pacing().heartbeat);
+        self.requests.forwarder.expire(now.nanoseconds);
+        self.repair.digests.send_digest(
+            &mut self.environment,
+            &self.connections,
+            &self.machine,
+            now,
+            self.leader.is_active(),
+        );
+        let check = self.repair.digests.check_mismatch_timeout(&self.consensus, now);
+        self.hash_checked(now, check);
+        if let Some(request) = self.cluster.state.introduce_itself(&self.environment, &self.consensus, now) {
+            self.requests.forwarder.mention(now.nanoseconds, request);
+        }
+        self.repair.state.ask_for_state(&mut self.environment, &self.consensus, &self.connections, &self.machine, now);
+        self.check_disk_space(now);
+        self.consensus.announce_held(&mut self.environment, &self.connections);
+        self.cluster.bootstrap.check_bootstrap(
+            &mut self.environment,
+            &self.consensus,
+            &self.machine,
+            &self.cluster.state,
+            now,
+        );
+        self.storage.check_catch_up(&mut self.environment, &mut self.consensus, &self.connections, now);
+        self.progress.check_progress(&mut self.environment, &mut self.consensus, &self.connections, now);
+    }
+
+    fn written(&mut self, now: Now, ticket: raft::Ticket) {
+        self.environment.diary.written(ticket);
+        self.progress.note_written(&mut self.environment, &mut self.consensus, now, ticket);
+        if let Some(leading) = self.leader.active_mut() {
+            leading.times_mut().written(ticket, now.nanoseconds);
+        }
+        self.consensus.written(ticket);
+    }
+
+    fn connection_made(&mut self, peer: NodeId) {
+        self.environment.status_due = true;
+        self.connections.connect(peer);
+        self.cluster.bootstrap.connected(peer);
+        self.environment.diary.connected(peer);
+        self.consensus.step(Input::Connected(peer));
+        self.storage.space.send_disk_space(&mut self.environment, peer);
+        if let Some(leading) = self.leader.active_mut() {
+            leading.refresh_checkpoints();
+        }
+    }
+
+    fn connection_lost(&mut self, peer: NodeId) {
+        self.environment.status_due = true;
+        self.connections.lost(peer);
+        if self.storage.forget_space_of(peer) {
+            self.judge_peer(peer);
+        }
+        self.peer_unfit(peer, false);
+        self.environment.diary.lost(peer);
+        self.repair.log.connection_lost(peer);
+        // Questions and answers under way may be gone with the connection.
+        self.requests.forwarder.parted(peer);
+        if let Some(leading) = self.leader.active_mut() {
+            leading.branched(peer, None);
+        }
+        if self.consensus.soft_state().leader == Some(peer) {
+            self.requests.forwarder.leader_lost();
+        }
+        self.consensus.connection_lost(peer);
+    }
+
+    fn peer_unfit(&mut self, peer: NodeId, is_unfit: bool) {
+        if self.connections.peer_unfit(peer, is_unfit) {
+            self.judge_peer(peer);
+        }
+    }
+
+    fn peer_short(&mut self, peer: NodeId, room: Option<DiskSpace>) {
+        if !self.storage.space.peer_short(&mut self.environment, &self.connections, peer, room) {
+            return;
+        }
+        self.judge_peer(peer);
+        if room.is_some() && self.leader.is_active() {
+            self.storage.disks.note_peer_full(
+                &mut self.environment,
+                &self.consensus,
+                &self.connections,
+                &self.storage.space,
+                peer,
+            );
+        }
+    }
+
+    fn judge_peer(&mut self, peer: NodeId) {
+        let Member { environment, consensus, connections, storage, .. } = self;
+        judge_peer(environment, consensus, connections, &storage.space, &self.progress, peer);
+    }
+
+    fn next_join_request(&mut self, tag: RequestTag) {
+        self.requests.forwarder.answer_here(tag, Answer::JoinRequest(self.join_request().map(Box::new)));
+    }
+
+    /// Takes the next step for a member that asks to join, if this member leads.
+    fn join(&mut self, now: Now, tag: RequestTag, request: &JoinRequest) {
+        let Member { environment, consensus, connections, cluster, .. } = self;
+        let answer = cluster.answer_join(environment, consensus, connections, now, request, self.leader.is_active());
+        self.requests.forwarder.answer_here(tag, Answer::Join(Box::new(answer)));
+    }
+
+    fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
+        if !sending {
+            self.storage.catch_up.snapshot_arrives(&self.environment, &self.machine, now, &step);
+            if matches!(step, SnapshotTransferStep::At(_) | SnapshotTransferStep::Done) {
+                self.progress.note_receiving(&self.environment, &self.consensus, peer);
+            }
+        }
+        self.storage.transfers.transfer(&mut self.environment, peer, sending, step);
+    }
+
+    /// A peer needs the state after entry `above` or a later one. Only a leader writes a snapshot for that.
+    fn state_wanted(&mut self, peer: NodeId, above: Index) {
+        let Member { environment, consensus, connections, storage, .. } = self;
+        if self.leader.is_active() {
+            storage.send_state(environment, consensus, connections, peer, above);
+        } else {
+            storage.send_for_repair(environment, consensus, connections, peer, above, self.repair.state.is_under_way());
+        }
+    }
+
+    /// What is to be done now and then while the disk is full.
+    fn check_disk_space(&mut self, now: Now) {
+        let Member { environment, consensus, connections, machine, storage, .. } = self;
+        if !storage.space.is_short() {
+            return;
+        }
+        if self.leader.is_active() {
+            storage.space.leave_leading_to_others(environment, consensus, connections, now);
+        }
+        storage.snapshot_if_shrunk(consensus, machine, self.repair.state.is_under_way());
+    }
+
+    fn archived(&mut self, now: Now, archived: Archived) {
+        if let Some(check) = self.storage.backup.archived(&mut self.environment, now, archived) {
+            self.backup_checked(check.obstacle);
+        }
+    }
+
+    pub(super) fn backup_checked(&mut self, obstacle: Option<String>) {
+        let Member { environment, consensus, machine, cluster, .. } = self;
+        cluster.bootstrap.backup_checked(environment, consensus, machine, &cluster.state, obstacle);
+    }
+}

@@ -1,0 +1,274 @@
+//! [`Member`], which owns the other rooms and passes events and effects between them.
+//!
+//! - [`events`] passes each event to the rooms that it concerns.
+//! - [`turn`] runs the rooms in order at the end of a turn, and collects their effects.
+//! - [`raft_effects`] handles Raft's output, such as role changes and committed entries.
+//! - [`recovery`] replaces the state after a snapshot has arrived or the hash check has failed.
+//!
+//! This room may import every other room. No other room may import it.
+
+mod events;
+mod raft_effects;
+mod recovery;
+#[cfg(test)]
+mod tests;
+mod turn;
+
+use std::sync::Arc;
+
+use raft::{Raft, Recovered};
+use state::State;
+
+use crate::join::JoinRequest;
+use crate::member::apply::StateMachine;
+use crate::member::common::diary::writer::role_of;
+use crate::member::common::environment::Environment;
+use crate::member::common::event::{Peers, Published};
+use crate::member::common::random::Random;
+use crate::member::common::request::Response;
+use crate::member::consensus::Consensus;
+use crate::member::health::progress::Progress;
+use crate::member::leader::Leader;
+use crate::member::leader::active::LeaderState;
+use crate::member::leases::ages::LeaseAges;
+use crate::member::membership::Cluster;
+use crate::member::membership::levels::{awaits_tables, check_release, final_level};
+use crate::member::peers::Connections;
+use crate::member::repair::Repair;
+use crate::member::reports::Reports;
+use crate::member::reports::quota::usage;
+use crate::member::reports::status::{counters, leader_in_reach, members, stall_in_words};
+use crate::member::requests::Requests;
+use crate::member::storage::Storage;
+use crate::release::Release;
+use crate::{Batch, MemberOptions, Now, Protocol, Protocols, Status};
+
+/// One member of an ensemble.
+pub struct Member {
+    environment: Environment,
+    random: Random,
+    /// The time of the next periodic checks, in nanoseconds. A follower that hears its leader has no other timer.
+    upkeep_at: u64,
+    connections: Connections,
+    lease_ages: LeaseAges,
+    machine: StateMachine,
+    consensus: Consensus,
+    cluster: Cluster,
+    storage: Storage,
+    progress: Progress,
+    repair: Repair,
+    leader: Leader,
+    requests: Requests,
+    reports: Reports,
+}
+
+impl Member {
+    /// Starts a member from what its disk held: the recovered log, and the state of the snapshot
+    /// that `recovered.loaded` names (or an empty one).
+    ///
+    /// `seed` feeds every random choice; in production it is fresh on every start.
+    #[must_use]
+    pub fn restore(
+        options: MemberOptions,
+        protocols: Vec<Arc<dyn Protocol>>,
+        recovered: Recovered<Batch>,
+        state: State,
+        now: Now,
+        seed: u64,
+    ) -> Member {
+        let mut random = Random(seed);
+        let storage = Storage::restore(&options, &recovered, &state);
+        let repair = Repair::new(&recovered);
+        let consensus = Consensus::restore(&options, recovered, now, random.next());
+        // Numbers of an earlier life of this member must not come again: an answer to them may still arrive.
+        let first_number = random.next() >> 1;
+        let connections = Connections::new(Release::own(&protocols, options.peer_version));
+        let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
+        Member {
+            random,
+            upkeep_at: now.nanoseconds,
+            connections,
+            lease_ages: LeaseAges::new(&environment.protocols),
+            machine: StateMachine::new(state, consensus.raft().applied()),
+            cluster: Cluster::restore(consensus.raft(), &environment.options.limits, now),
+            consensus,
+            storage,
+            progress: Progress::default(),
+            repair,
+            leader: Leader::default(),
+            requests: Requests::new(&environment, first_number),
+            reports: Reports::default(),
+            environment,
+        }
+    }
+
+    /// When the next [`Event::Tick`](crate::Event::Tick) is due at the latest, in nanoseconds.
+    #[must_use]
+    pub fn deadline(&self) -> u64 {
+        if self.environment.hurried {
+            return 0;
+        }
+        let keeps_leases =
+            self.leader.active().map_or(self.machine.state().lease_count() > 0, LeaderState::keeps_leases);
+        let look = if keeps_leases { self.environment.clock.look_again_at() } else { u64::MAX };
+        let entry = self.leader.gathers_until().unwrap_or(u64::MAX);
+        self.consensus.next_timer().min(self.upkeep_at).min(look).min(entry).min(self.cluster.state.retires_at())
+    }
+
+    /// The protocols that it decides for.
+    #[must_use]
+    pub fn protocols(&self) -> &Protocols {
+        &self.environment.protocols
+    }
+
+    /// The consensus core, to look at.
+    #[must_use]
+    pub fn raft(&self) -> &Raft<Batch> {
+        self.consensus.raft()
+    }
+
+    /// Requests that the quota or full disks stood against, refused here as leader since the start.
+    #[must_use]
+    pub fn refused_for_space(&self) -> u64 {
+        self.leader.counters().over_quota + self.leader.counters().no_space
+    }
+
+    /// Bytes of the log that this member has put into a state since it started, other than what it decided itself: that is
+    /// most of what takes it long.
+    #[must_use]
+    pub fn replayed(&self) -> u64 {
+        self.machine.replayed() + self.leader.replayed() + self.repair.state.replayed()
+    }
+
+    /// The member's standing, for people.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
+        let core = consensus.raft().status();
+        let leads = self.leader.is_active();
+        let diverged = self.repair.state.is_under_way();
+        let leader =
+            leader_in_reach(consensus, diverged).filter(|_| self.progress.stall(environment, consensus).is_none());
+        let reaches_leader = leader.is_some_and(|leader| leads || connections.is_connected(leader));
+        let serves = reaches_leader && !storage.catch_up.is_far_behind(machine, self.leader.is_active());
+        let refusing = cluster.joining.refusing_peers(consensus, connections, machine, &cluster.state);
+        let is_disk_stalled = |id| self.progress.is_disk_stalled(environment, consensus, id);
+        let expired = self.leader.work().iter().map(|(id, work)| (*id, work.expired));
+        Status {
+            id: environment.options.id,
+            name: environment.diary.name(environment.options.id),
+            ensemble: environment.options.ensemble.clone(),
+            peer_version: cluster.state.level().version,
+            awaits_tables: awaits_tables(connections, &cluster.state),
+            upgrade_waits: final_level(environment, consensus, connections, &cluster.state).err(),
+            role: role_of(consensus.soft_state().role),
+            term: consensus.soft_state().term.0,
+            leader,
+            commit: core.commit.0,
+            applied: machine.applied().0,
+            revision: machine.state().revision(),
+            compacted: machine.state().compacted(),
+            hash_at: (machine.applied().0, machine.state().hash()),
+            state_bytes: environment.options.limits.counted_bytes(machine.state()),
+            quota_soft_bytes: environment.options.limits.quota_soft_bytes,
+            quota_hard_bytes: environment.options.limits.quota_hard_bytes,
+            usage: usage(environment, machine),
+            members: members(environment, connections, &cluster.state, &storage.space, &core),
+            changes: environment.diary.changes(),
+            transfers: storage.transfers.status(),
+            scrub: storage.scrub.status(consensus.raft().positions().base.index),
+            backup: storage.backup.status().cloned(),
+            log_memory_bytes: consensus.raft().held_weight() as u64,
+            disk: storage.disks.usage(),
+            shortage: storage.space.status(),
+            diverged,
+            loss: consensus.conflict().or(self.repair.log.loss()),
+            election_allowance_milliseconds: consensus.allowance_milliseconds(environment),
+            obstacle: if reaches_leader {
+                None
+            } else {
+                cluster.obstacle(environment, consensus, connections, machine)
+            },
+            stall: stall_in_words(environment, consensus, &self.progress, diverged),
+            findings: self.progress.findings(environment, consensus, refusing),
+            can_read: serves,
+            can_commit: serves && storage.space.disks_can_commit(environment, consensus, is_disk_stalled),
+            expired: expired.filter(|(_, leases)| *leases > 0).collect(),
+            work: self.leader.work().clone(),
+            counters: counters(environment, &self.repair.state, &self.repair.digests, &self.leader, &self.requests),
+        }
+    }
+
+    /// The state that is committed and applied here.
+    #[must_use]
+    pub fn published(&self) -> Published {
+        self.machine.published(
+            self.cluster.state.level(),
+            self.consensus.soft_state().term,
+            self.cluster.state.members(),
+        )
+    }
+
+    /// With whom this member is to be connected. That somebody was removed is said only for certain: the newest membership in
+    /// the log may never be committed, and whoever is told goes for good.
+    #[must_use]
+    pub fn peers(&self) -> Peers {
+        self.cluster.state.peers(&self.environment, self.repair.log.ensemble_id())
+    }
+
+    /// The request with which this member asks to be added. `None` once it has data, or without `membership.auto_join`.
+    #[must_use]
+    pub fn join_request(&self) -> Option<JoinRequest> {
+        self.cluster.joining.join_request(&self.environment, &self.consensus)
+    }
+
+    /// Whether this member's program understands the ensemble that its log tells of. To be asked before it says a word.
+    ///
+    /// # Errors
+    /// What it does not understand, as the end of a sentence about this version.
+    pub fn check_release(&self) -> Result<(), String> {
+        check_release(&self.consensus, &self.connections)
+    }
+
+    /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
+    #[must_use]
+    pub fn confirmed_until(&self) -> u64 {
+        self.consensus.confirmed_until(&self.environment)
+    }
+
+    /// The effects of the last drain are carried out at this time, in nanoseconds. Only traces depend on it.
+    pub fn turn_ended(&mut self, nanoseconds: u64) {
+        if let Some(leading) = self.leader.active_mut() {
+            leading.times_mut().turn_ended(nanoseconds);
+        }
+    }
+
+    /// Turns one bit of one row of everything that this member holds, as failing memory would, and says whether there is
+    /// such a bit.
+    ///
+    /// This fault injection exists only in debug builds. It proves that the hash check finds a state that differs.
+    #[cfg(debug_assertions)]
+    pub fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, how: state::Damage) -> bool {
+        if let Some(leading) = self.leader.active_mut() {
+            leading.states_mut().for_each(|state| {
+                // A row that is not there yet, or not any more, has no bit to turn.
+                state.damage(table, key, bit, how);
+            });
+        }
+        self.machine.damage(table, key, bit, how)
+    }
+
+    /// The same to the first row that has a value.
+    #[cfg(debug_assertions)]
+    fn damage_some_row(&mut self, how: state::Damage) {
+        if let Some((table, key)) = self.machine.some_row() {
+            self.damage(table, &key, 0, how);
+        }
+    }
+
+    /// Delivers responses of this leader.
+    fn respond_from(&mut self, now: Now, responses: impl IntoIterator<Item = Response>) {
+        let Member { environment, consensus, connections, machine, .. } = self;
+        self.requests.respond_from(environment, consensus, connections, machine, now, responses);
+    }
+}

@@ -1,0 +1,166 @@
+//! Effects of Raft: role changes, committed entries, ReadIndex results, messages and writes. It may not
+//! know where questions come from.
+
+use raft::{Body, Committed, Entry, Index, LogId, Membership, RaftRefusal, Role, SoftState, Tag};
+
+use super::Member;
+use crate::member::health::fitness::judge_peers;
+use crate::message::{Decline, LeaderResponse};
+use crate::{Batch, Now};
+
+impl Member {
+    pub(super) fn absorb(&mut self, now: Now, effects: raft::Effects<Batch>) {
+        self.consensus.observe(&effects, now);
+        // Whoever is new is told of by name.
+        self.cluster.state.follow_membership(&mut self.environment, &self.consensus, self.repair.log.ensemble_id());
+        effects.events.iter().for_each(|event| self.environment.diary.tell(event));
+        self.changes_committed(now, &effects.apply);
+        if let Some(soft_state) = effects.soft_state {
+            self.soft_state_changed(now, soft_state);
+        }
+        for committed in effects.apply {
+            self.apply(now, committed.index, &committed.body);
+            if self.environment.options.archives {
+                let entry = Entry { term: committed.term, body: committed.body.clone() };
+                self.environment.effects.applied.push((committed.index.0, entry));
+            }
+            self.cluster.changes.settled_by(&self.consensus, &committed);
+            let id = LogId::new(committed.term, committed.index);
+            self.consensus.note_commit(&mut self.environment, id, self.cluster.state.level());
+        }
+        self.start_leading(now);
+        for (tag, index) in effects.reads {
+            if let Some(leading) = self.leader.active_mut() {
+                let told = leading.proven(tag, index, &self.lease_ages, self.environment.clock.awake());
+                self.respond_from(now, told);
+            }
+        }
+        for (tag, refusal) in effects.refused {
+            self.refused(now, tag, refusal);
+        }
+        for (tag, to) in effects.handed_over {
+            let response = self.cluster.changes.handed_over(tag, to);
+            self.respond_from(now, response);
+        }
+        self.requests.forwarder.applied(self.machine.applied().0);
+        effects.send.into_iter().for_each(|outgoing| self.consensus.queue(outgoing));
+        if let Some(write) = effects.write {
+            self.environment.diary.began_to_write(write.ticket);
+            self.progress.note_write(&self.environment, write.ticket);
+            if let Some(leading) = self.leader.active_mut() {
+                leading.times_mut().began_to_write(write.ticket);
+            }
+            self.environment.effects.write.push(write);
+        }
+        for peer in effects.snapshots {
+            self.storage.send_state(
+                &mut self.environment,
+                &self.consensus,
+                &self.connections,
+                peer,
+                self.consensus.raft().sendable_from(),
+            );
+        }
+        self.environment.effects.fetch.extend(effects.fetch);
+    }
+
+    /// Answers the changes that are through with these entries. Comes before a change of standing and before anything
+    /// of it is said to the others: a leader that is removed answers before it goes, whoever asked. Where it was asked,
+    /// the answer waits until the entry is applied.
+    fn changes_committed(&mut self, now: Now, entries: &[Committed<Batch>]) {
+        for committed in entries {
+            let response = self.cluster.changes.change_committed(committed);
+            self.respond_from(now, response);
+        }
+    }
+
+    /// The core refused what was asked of it under this tag.
+    fn refused(&mut self, now: Now, tag: Tag, refusal: RaftRefusal) {
+        if let Some(response) = self.cluster.changes.change_refused(tag, refusal) {
+            return self.respond_from(now, [response]);
+        }
+        if let Some(leading) = self.leader.active_mut() {
+            let told = leading.unproven(tag);
+            self.respond_from(now, told);
+        }
+    }
+
+    /// Role, term or leader changed. Comes before anything that was committed is applied: what a new leader
+    /// committed in place of this one's entries must not meet the old working state.
+    fn soft_state_changed(&mut self, now: Now, soft_state: SoftState) {
+        self.environment.status_due = true;
+        let leader_changed = (soft_state.term, soft_state.leader)
+            != (self.consensus.soft_state().term, self.consensus.soft_state().leader);
+        let led = (self.consensus.soft_state().role == Role::Leader).then_some(self.consensus.soft_state().term);
+        let lost_reign = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
+        let former = self.consensus.replace_soft_state(soft_state);
+        if lost_reign {
+            self.cluster.leadership_ended();
+            let mut told = self.leader.end_warm_up();
+            let waited = self.cluster.upgrade.leadership_ended().into_requesters();
+            told.extend(waited.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))));
+            told.extend(self.leader.resign(&mut self.environment));
+            self.respond_from(now, told);
+        }
+        if leader_changed {
+            self.progress.restart_progress(&self.environment, &self.consensus);
+            self.requests.mark_requests_in_doubt(&mut self.environment, &self.connections, now, &former);
+            if let Some(leader) = self.consensus.soft_state().leader {
+                self.requests.forwarder.led_by(leader);
+            }
+            if self.consensus.soft_state().role == Role::Leader {
+                self.consensus.elected(now);
+                judge_peers(&mut self.consensus, &self.connections, &self.storage.space);
+            }
+        }
+        self.requests.retry_now();
+    }
+
+    fn apply(&mut self, now: Now, index: Index, body: &Body<Batch>) {
+        self.machine.advance(index);
+        self.storage.applied(body);
+        // What heals gets another state, and this entry is applied to that.
+        if !self.repair.state.replaces_state() {
+            self.apply_to_state(now, index, body);
+        }
+        if let Body::Membership(membership) = body {
+            self.membership_applied(now, membership);
+        }
+    }
+
+    fn apply_to_state(&mut self, now: Now, index: Index, body: &Body<Batch>) {
+        assert!(!self.repair.state.replaces_state(), "no entry is applied to a state that was given up");
+        let lease_edits = self.machine.state().lease_edits();
+        if self.leader.is_active() {
+            let threshold = self.requests.trace_threshold();
+            if let Some((state, responses)) = self.leader.committed(&mut self.environment, index, now, threshold) {
+                self.machine.adopt(&mut self.environment, state);
+                self.respond_from(now, responses);
+            }
+        } else {
+            self.machine.replay(&mut self.environment, index, body);
+        }
+        self.machine.note_leases(&self.environment, &mut self.lease_ages, body, lease_edits);
+        if let Some(claim) = self.repair.digests.digest_applied(&self.machine, index.0) {
+            self.handle_digest(now, claim);
+        }
+    }
+
+    /// Adopts the membership of an applied entry or of an installed snapshot.
+    pub(super) fn membership_applied(&mut self, now: Now, membership: &Membership) {
+        self.cluster.state.membership_applied(&mut self.environment, &self.connections, now, membership);
+        self.connections.retain_absent(self.consensus.raft().membership());
+    }
+
+    /// Activates an elected member as leader. A member under repair transfers the leadership instead.
+    pub(super) fn start_leading(&mut self, now: Now) {
+        let Member { environment, consensus, machine, cluster, .. } = self;
+        if consensus.soft_state().role != Role::Leader || self.leader.is_active() {
+            return;
+        }
+        if self.repair.state.is_under_way() {
+            return self.repair.state.hand_leadership_on(environment, consensus);
+        }
+        self.leader.start(environment, consensus, machine, &mut self.lease_ages, &cluster.state, now);
+    }
+}

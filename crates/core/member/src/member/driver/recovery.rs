@@ -1,0 +1,226 @@
+//! Recovery steps that span several rooms: reads of the log, received snapshots, and the results of the hash check.
+
+use raft::{Entries, Fetch, Index, Input, Reader, SnapshotMeta};
+use state::State;
+
+use super::Member;
+use crate::member::consensus::conflict::Conflict;
+use crate::member::repair::digests::{Claim, Divergence, HashCheck};
+use crate::{Batch, DiaryKind, Now, Reason};
+
+impl Member {
+    /// A read of the log has ended.
+    pub(super) fn fetched(&mut self, now: Now, fetch: Fetch, entries: Result<Entries<Batch>, String>) {
+        if let Err(why) = &entries
+            && self.consensus.raft().is_current(&fetch)
+            && !matches!(fetch.reader, Reader::SetAside(_))
+        {
+            let what = format!("cannot read log entry {}: {why}", fetch.first.index);
+            if fetch.first.index > self.machine.applied() {
+                return self
+                    .environment
+                    .fail(DiaryKind::Fatal, format!("{what}. Restart this member, which checks its log"));
+            }
+            self.storage.read_met_damage(&mut self.environment, fetch.first.index, what);
+        }
+        if let Reader::Peer(id) = fetch.reader {
+            self.storage.catch_up.keep_log_for(id);
+        }
+        match fetch.reader {
+            Reader::Driver => self.repair.state.fetched_for_repair(
+                &mut self.environment,
+                &self.consensus,
+                now,
+                &fetch,
+                &entries.unwrap_or_default(),
+            ),
+            Reader::Repair(member) | Reader::SetAside(member) => {
+                self.repair.log.fetched_for_log_repair(
+                    &mut self.environment,
+                    &mut self.consensus,
+                    member,
+                    fetch.first,
+                    entries.unwrap_or_default(),
+                );
+            }
+            Reader::Apply | Reader::Peer(_) => self.consensus.step(Input::Fetched(fetch, entries.unwrap_or_default())),
+        }
+    }
+
+    /// Whether a peer's input must be dropped. A new conflict also stops the service to clients.
+    pub(super) fn stops_at(&mut self, conflict: Conflict) -> bool {
+        if conflict == Conflict::New {
+            self.requests.forwarder.stop(&Reason::Diverged);
+        }
+        conflict != Conflict::None
+    }
+
+    pub(super) fn snapshot_failed(&mut self, now: Now, reason: &str) {
+        self.storage.snapshots.snapshot_failed(&mut self.environment, &self.storage.space, now, reason);
+        self.repair.state.check_repair_from_disk(&mut self.environment, &self.consensus, now);
+    }
+
+    /// Continues behind a snapshot of a peer, unless this member got further in the meantime.
+    pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
+        let conflict = self.consensus.conflicts_with_snapshot(&mut self.environment, meta.last);
+        // Whichever state is of no use any more: none is freed here, for that may take long.
+        if self.stops_at(conflict) {
+            return self.environment.effects.discarded.push(state);
+        }
+        let heals = self.repair.state.replaces_state();
+        let unused = if heals { self.heal(now, &meta, state) } else { Some(self.take_up(now, meta, state)) };
+        self.environment.effects.discarded.extend(unused);
+    }
+
+    /// Takes the state of a snapshot in place of its own, if it is newer; gives the other one.
+    fn take_up(&mut self, now: Now, meta: SnapshotMeta, state: State) -> State {
+        let last: Index = meta.last.index;
+        if last <= self.machine.applied() || self.leader.is_active() {
+            return state;
+        }
+        if !self.consensus.install_snapshot(&meta) {
+            return state;
+        }
+        let before = self.machine.replace(&mut self.lease_ages, state);
+        self.machine.jump_to(last);
+        self.membership_applied(now, &meta.membership);
+        self.storage.snapshots.replaced_by(meta);
+        self.requests.forwarder.applied(last.0);
+        before
+    }
+
+    /// A state came that is to take the place of this member's own. Gives the one that is of no use any more, if there is one.
+    fn heal(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
+        let last: Index = meta.last.index;
+        if last <= self.machine.applied() {
+            return self.repair.state.keep_for_replay(last, state);
+        }
+        if !self.consensus.install_snapshot(meta) {
+            return Some(state);
+        }
+        self.machine.jump_to(last);
+        self.membership_applied(now, &meta.membership);
+        self.storage.snapshots.replaced_by(meta.clone());
+        Some(self.replace_state(now, last, state))
+    }
+
+    pub(super) fn handle_digest(&mut self, now: Now, claim: Claim) {
+        let Member { environment, connections, machine, .. } = self;
+        let check = self.repair.digests.handle_digest(
+            environment,
+            connections,
+            machine,
+            now,
+            claim,
+            self.repair.state.replaces_state(),
+        );
+        self.hash_checked(now, check);
+    }
+
+    pub(super) fn handle_compare(&mut self, now: Now, claim: Claim) {
+        let Member { environment, connections, machine, .. } = self;
+        let check = self.repair.digests.handle_compare(
+            environment,
+            connections,
+            machine,
+            now,
+            claim,
+            self.repair.state.replaces_state(),
+        );
+        self.hash_checked(now, check);
+    }
+
+    pub(super) fn handle_compared(&mut self, now: Now, claim: Claim) {
+        let check = self.repair.digests.handle_compared(claim);
+        self.hash_checked(now, check);
+    }
+
+    /// Acts on a result of the hash check.
+    pub(super) fn hash_checked(&mut self, now: Now, check: HashCheck) {
+        match check {
+            HashCheck::Nothing => {}
+            HashCheck::Judge => {
+                let verdict = self.repair.digests.judge(&self.environment, &self.consensus, &self.cluster.state);
+                self.hash_checked(now, verdict);
+            }
+            HashCheck::Cleared => {
+                if self.repair.state.cleared(&mut self.environment, now) {
+                    self.requests.forwarder.start_again();
+                }
+            }
+            HashCheck::Diverged(divergence) => self.diverged(now, divergence),
+            HashCheck::Suspect(divergence) => {
+                if self.repair.state.suspend_serving(&mut self.environment, divergence) {
+                    self.stop_serving(now);
+                }
+            }
+        }
+    }
+
+    /// Starts a repair, because the hash check has shown that this member's state is wrong.
+    pub(super) fn diverged(&mut self, now: Now, divergence: Divergence) {
+        let Member { environment, consensus, machine, storage, .. } = self;
+        let is_new = self.repair.state.diverged(
+            environment,
+            consensus,
+            machine,
+            &storage.disks,
+            divergence,
+            self.leader.is_active(),
+        );
+        if is_new {
+            self.give_up_state(now, now.nanoseconds);
+        }
+    }
+
+    /// Starts a repair, because rows have changed in this member's memory.
+    pub(super) fn decayed(&mut self, now: Now) {
+        if let Some(ask_at) =
+            self.repair.state.decayed(&mut self.environment, &self.consensus, &self.storage.snapshots, now)
+        {
+            self.give_up_state(now, ask_at);
+        }
+    }
+
+    fn stop_serving(&mut self, now: Now) {
+        self.repair.state.begin(&mut self.environment, now);
+        self.requests.forwarder.stop(&Reason::Diverged);
+        self.storage.snapshots.abandon();
+    }
+
+    /// Another state is to take the place of this member's. The leader is asked for its own from `ask_at` on, in nanoseconds.
+    fn give_up_state(&mut self, now: Now, ask_at: u64) {
+        self.stop_serving(now);
+        self.repair.state.give_up(ask_at);
+        if self.leader.is_active() {
+            self.cluster.leadership_ended();
+            let told = self.leader.resign(&mut self.environment);
+            self.respond_from(now, told);
+            self.start_leading(now);
+        }
+    }
+
+    /// Replays the log on a received state, and installs that state once it has caught up.
+    pub(super) fn continue_repair(&mut self, now: Now) {
+        if let Some((taken_at, state)) =
+            self.repair.state.continue_repair(&mut self.environment, &self.consensus, &self.machine)
+        {
+            let before = self.replace_state(now, taken_at, state);
+            self.environment.effects.discarded.push(before);
+        }
+    }
+
+    /// Takes over the right state after the last entry that was applied, which comes from the snapshot at `taken_at`; gives the one
+    /// before.
+    fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
+        let before = self.machine.replace(&mut self.lease_ages, state);
+        self.repair.state_replaced(&mut self.environment, now, taken_at);
+        // What this member wrote down by itself before may be wrong as well.
+        self.storage.snapshots.order_now();
+        self.machine.republish();
+        self.requests.forwarder.start_again();
+        // Whoever could hand leadership on to nobody has it still.
+        self.start_leading(now);
+        before
+    }
+}

@@ -1,0 +1,67 @@
+//! A state that is of no use any more is handed out whole: freeing it may take long, and the core thread has no time.
+
+use std::time::Duration;
+
+use raft::{LogId, SnapshotMeta};
+use state::{LeaseId, State};
+
+use super::{Ask, Ensemble, Event, Limits, NodeId, SPECS, TABLE};
+
+const ROWS: u64 = 3_000;
+
+fn fill(ensemble: &mut Ensemble, through: NodeId, bytes: usize) {
+    for number in 0..ROWS {
+        ensemble.done(through, &Ask::Put(&number.to_le_bytes(), bytes));
+    }
+}
+
+/// How many allocations go with what is dropped.
+fn freed_with<T>(what: T) -> i64 {
+    -allocation_counter::measure(|| drop(what)).count_current
+}
+
+#[test]
+fn what_a_snapshot_takes_the_place_of_is_handed_out_and_nothing_of_it_freed() {
+    let mut ensemble = Ensemble::new(3, Limits { snapshot_log_bytes: 64 * 1024, ..Limits::default() });
+    let leader = ensemble.leader();
+    let away = ensemble.follower();
+    fill(&mut ensemble, leader, 50);
+    ensemble.cut(away, true);
+    fill(&mut ensemble, leader, 60);
+    assert!(ensemble.seat(away).discarded.is_empty());
+    ensemble.cut(away, false);
+    ensemble.pass(Duration::from_secs(5));
+    let seat = ensemble.seats.get_mut(&away).expect("it is a member");
+    // Rows that it had written down are still in this one as well.
+    seat.snapshot = None;
+    assert_eq!(seat.member.machine.state().hash(), seat.published.as_ref().expect("it was published").state.hash());
+    let discarded = std::mem::take(&mut seat.discarded);
+    assert!(!discarded.is_empty(), "it got the leader's state as a whole");
+    let freed = freed_with(discarded);
+    assert!(freed >= ROWS.cast_signed(), "only {freed} allocations were left to free");
+}
+
+#[test]
+fn a_received_state_that_is_not_needed_is_handed_out_as_well() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
+    ensemble.done(leader, &Ask::Put(b"key", 10));
+    for (receiver, last) in [(leader, ensemble.seat(leader).member.machine.applied()), (follower, Default::default())] {
+        let mut state = State::new(&SPECS);
+        for number in 0..ROWS {
+            let mut transaction = state.begin(1);
+            transaction.put(TABLE, &number.to_le_bytes(), b"value", LeaseId::NONE);
+            transaction.finish().expect("a row changed");
+        }
+        let last = LogId { index: last, ..LogId::default() };
+        let membership = ensemble.seat(leader).member.raft().membership().clone();
+        let meta = SnapshotMeta { last, membership };
+        let taking = allocation_counter::measure(|| {
+            ensemble.step(receiver, Event::SnapshotReceived { meta, state: Box::new(state) });
+        });
+        assert!(taking.count_current > -ROWS.cast_signed(), "{} allocations were freed", -taking.count_current);
+        let discarded = std::mem::take(&mut ensemble.seats.get_mut(&receiver).expect("it is a member").discarded);
+        assert!(freed_with(discarded) >= ROWS.cast_signed());
+    }
+}

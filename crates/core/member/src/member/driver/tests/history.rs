@@ -1,0 +1,229 @@
+//! The history of each protocol is kept within its bounds by itself: bytes, revisions and age.
+
+use std::time::Duration;
+
+use super::upgrade::{ask_annex, introduce};
+use super::{ANNEX_TABLE, Ask, Ensemble, Limits, NodeId, TABLE};
+
+fn fill(ensemble: &mut Ensemble, own: NodeId, count: u64) {
+    for number in 0..count {
+        ensemble.done(own, &Ask::Put(&number.to_le_bytes(), 100));
+    }
+}
+
+#[test]
+fn what_is_too_old_is_compacted_and_nothing_younger() {
+    let age = Duration::from_secs(60);
+    let mut ensemble = Ensemble::new(1, Limits { history_age: age, ..Limits::default() });
+    let own = ensemble.leader();
+    fill(&mut ensemble, own, 50);
+    let old = ensemble.seat(own).member.machine.state().revision();
+    ensemble.pass(Duration::from_secs(40));
+    fill(&mut ensemble, own, 50);
+    assert_eq!(ensemble.seat(own).member.machine.state().compacted(), 0);
+    ensemble.pass(Duration::from_secs(30));
+    let state = ensemble.seat(own).member.machine.state();
+    assert_eq!(state.compacted(), old, "what came first is older than the bound, the rest is not");
+    assert!(state.get_at(TABLE, &0u64.to_le_bytes(), old).is_ok() && state.changes(old - 1).is_err());
+    let logged = ensemble.seat(own).logged;
+    ensemble.pass(Duration::from_secs(120));
+    let state = ensemble.seat(own).member.machine.state();
+    assert_eq!(state.compacted(), state.revision());
+    assert_eq!(state.history_bytes(), 0);
+    assert!(ensemble.seat(own).logged - logged <= 2, "compacting is one entry, not one for each revision");
+}
+
+#[test]
+fn a_steady_trickle_is_compacted_in_few_entries() {
+    let mut ensemble = Ensemble::new(1, Limits { history_age: Duration::from_secs(16), ..Limits::default() });
+    let own = ensemble.leader();
+    let logged = ensemble.seat(own).logged;
+    let puts = 600;
+    for number in 0..puts {
+        ensemble.done(own, &Ask::Put(b"a", number));
+        ensemble.pass(Duration::from_millis(100));
+        let oldest = ensemble.seat(own).member.machine.state().history_revisions();
+        assert!(oldest <= 190, "about 18 seconds of history are kept, not {oldest} revisions");
+    }
+    assert!(ensemble.seat(own).logged - logged - puts <= 30, "compaction costs an entry now and then");
+}
+
+#[test]
+fn history_stays_within_its_bytes_without_a_pause() {
+    let mut ensemble = Ensemble::new(1, Limits { history_bytes: 20_000, ..Limits::default() });
+    let own = ensemble.leader();
+    for round in 0..1_000u64 {
+        ensemble.done(own, &Ask::Put(&(round % 10).to_le_bytes(), 100));
+        let state = ensemble.seat(own).member.machine.state();
+        assert!(state.history_bytes() <= 21_000, "{} bytes of history", state.history_bytes());
+    }
+    assert!(ensemble.seat(own).member.machine.state().compacted() > 0);
+}
+
+#[test]
+fn history_is_given_back_as_fast_as_it_comes_however_much_a_turn_brings() {
+    let mut ensemble = Ensemble::new(3, Limits { history_revisions: 4, ..Limits::default() });
+    let leader = ensemble.leader();
+    for _ in 0..60 {
+        ensemble.done(leader, &Ask::Fill(3_000));
+    }
+    for (id, seat) in &ensemble.seats {
+        // Nothing is given back here, only counted.
+        let waiting = seat.member.machine.state().clone().reclaim(0);
+        assert!(waiting <= 6, "at {id} {waiting} revisions wait to be given back");
+    }
+}
+
+#[test]
+fn history_that_is_given_back_in_quiet_times_is_not_held_by_what_is_shown() {
+    let mut ensemble = Ensemble::new(3, Limits { history_age: Duration::from_secs(1), ..Limits::default() });
+    let leader = ensemble.leader();
+    fill(&mut ensemble, leader, 5_000);
+    ensemble.pass(Duration::from_secs(5));
+    for (id, seat) in &ensemble.seats {
+        let shown = &seat.published.as_ref().expect("it was published").state;
+        assert!(shown.compacted() == shown.revision() && shown.is_reclaimed(), "{id} shows {shown:?}");
+    }
+}
+
+/// Puts a row of the other protocol, and gives its revision.
+fn annex(ensemble: &mut Ensemble, own: NodeId) -> u64 {
+    let asked = ask_annex(ensemble, own, b"key");
+    ensemble.pass(Duration::from_secs(1));
+    let answer = ensemble.answers.remove(&asked);
+    assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
+    ensemble.seat(own).member.machine.state().revision()
+}
+
+#[test]
+fn the_writes_of_one_protocol_never_compact_another() {
+    let by_bytes = Limits { history_bytes: 5_000, ..Limits::default() };
+    let by_count = Limits { history_revisions: 10, ..Limits::default() };
+    for limits in [by_bytes, by_count] {
+        let mut ensemble = Ensemble::new(3, limits);
+        introduce(&mut ensemble, None);
+        let leader = ensemble.leader();
+        let old = annex(&mut ensemble, leader);
+        annex(&mut ensemble, leader);
+        fill(&mut ensemble, leader, 40);
+        ensemble.pass(Duration::from_secs(1));
+        for seat in ensemble.seats.values() {
+            let state = seat.member.machine.state();
+            assert!(state.compacted_of(TABLE) > old + 20, "{state:?}");
+            let row = state.get_at(ANNEX_TABLE, b"key", old).expect("it is not compacted");
+            assert_eq!(row.map(state::Row::version), Some(1));
+        }
+    }
+}
+
+#[test]
+fn the_limit_of_revisions_counts_only_those_of_the_protocol() {
+    let mut ensemble = Ensemble::new(1, Limits { history_revisions: 10, ..Limits::default() });
+    let own = ensemble.leader();
+    let mut revisions = Vec::new();
+    for _ in 0..11 {
+        assert_eq!(ensemble.seat(own).member.machine.state().compacted_of(ANNEX_TABLE), 0);
+        revisions.push(annex(&mut ensemble, own));
+        fill(&mut ensemble, own, 7);
+    }
+    assert_eq!(
+        ensemble.seat(own).member.machine.state().compacted_of(ANNEX_TABLE),
+        revisions[5],
+        "the newest five stay"
+    );
+}
+
+#[test]
+fn only_a_protocol_that_serves_old_revisions_keeps_a_long_history() {
+    let mut ensemble = Ensemble::new(1, Limits { short_history_bytes: 1_000, ..Limits::default() });
+    let own = ensemble.leader();
+    for _ in 0..10 {
+        annex(&mut ensemble, own);
+        fill(&mut ensemble, own, 2);
+    }
+    let state = ensemble.seat(own).member.machine.state();
+    assert!((1..=1_000).contains(&state.history_bytes_of(ANNEX_TABLE)));
+    assert_eq!(state.compacted_of(TABLE), 0);
+}
+
+#[test]
+fn the_limit_of_all_histories_compacts_the_large_ones() {
+    let mut ensemble = Ensemble::new(1, Limits { total_history_bytes: 10_000, ..Limits::default() });
+    let own = ensemble.leader();
+    for _ in 0..15 {
+        annex(&mut ensemble, own);
+    }
+    for _ in 0..100 {
+        fill(&mut ensemble, own, 1);
+        let state = ensemble.seat(own).member.machine.state();
+        assert!(state.history_bytes() <= 10_000 && state.history_bytes_of(TABLE) > 0);
+        assert_eq!(state.compacted_of(ANNEX_TABLE), 0);
+    }
+}
+
+#[test]
+fn compacted_history_is_freed_at_once_on_all_members_although_no_write_follows() {
+    for (ask, writes) in [(Ask::Put(b"a", 50_000), 5), (Ask::Fill(1_000), 41)] {
+        let mut ensemble = Ensemble::new(3, Limits { history_revisions: writes - 1, ..Limits::default() });
+        let leader = ensemble.leader();
+        for _ in 0..writes {
+            ensemble.done(leader, &ask);
+        }
+        ensemble.pass(Duration::from_millis(300));
+        for (id, seat) in &ensemble.seats {
+            let shown = &seat.published.as_ref().expect("it was published").state;
+            assert!(shown.compacted() > 0 && shown.is_reclaimed(), "{id} shows {shown:?}");
+        }
+    }
+}
+
+#[test]
+fn a_burst_is_not_compacted_before_watchers_can_see_it() {
+    let mut ensemble = Ensemble::new(1, Limits { history_bytes: 1_000, entries_in_flight: 16, ..Limits::default() });
+    let own = ensemble.leader();
+    let next = ensemble.seat(own).member.machine.state().revision() + 1;
+    ensemble.waiting.insert(own);
+    for _ in 0..5 {
+        assert!(ensemble.ask(own, &Ask::Fill(10)).is_none());
+    }
+    ensemble.waiting.clear();
+    // One turn makes all entries durable, and the next one commits them.
+    ensemble.take_turns();
+    ensemble.take_turns();
+    let shown = &ensemble.seat(own).published.as_ref().expect("it was published").state;
+    assert!(shown.revision() == next + 4 && shown.has_changes_from(TABLE, next));
+}
+
+#[test]
+fn a_snapshot_follows_the_compaction_of_a_large_history() {
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    let own = ensemble.leader();
+    for _ in 0..1_500 {
+        ensemble.done(own, &Ask::Put(b"a", 50_000));
+    }
+    assert!(ensemble.seat(own).ordered.is_empty());
+    ensemble.seats.get_mut(&own).expect("it is a member").member.environment.options.limits.history_bytes = 1 << 20;
+    fill(&mut ensemble, own, 1);
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(own).ordered.len(), 1);
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it is written");
+    assert!(saved.history_bytes() <= 1 << 20, "a start loads {} bytes of history", saved.history_bytes());
+}
+
+#[test]
+fn a_snapshot_follows_the_deletion_of_much_data() {
+    let mut ensemble = Ensemble::new(1, Limits { history_bytes: 1 << 20, ..Limits::default() });
+    let own = ensemble.leader();
+    let keys = 0..1_000_u32;
+    for key in keys.clone() {
+        ensemble.done(own, &Ask::Put(&key.to_be_bytes(), 50_000));
+    }
+    assert!(ensemble.seat(own).ordered.is_empty());
+    for key in keys {
+        ensemble.done(own, &Ask::Delete(&key.to_be_bytes()));
+    }
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(own).ordered.len(), 1);
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it is written");
+    assert!(saved.bytes() <= 16 << 20, "a start loads {} bytes of data", saved.bytes());
+}

@@ -1,0 +1,83 @@
+//! Tests of the leader's answers to members that join by themselves, and of their votes.
+
+use std::time::Duration;
+
+use raft::NodeId;
+
+use super::upgrade::introduce;
+use super::{Answer, Ask, Ensemble, Event, Limits, RequestTag};
+use crate::join::{JoinAnswer, JoinRequest};
+
+const REPLACE_AFTER: Duration = Duration::from_secs(1);
+
+fn three() -> Ensemble {
+    Ensemble::new(3, Limits { auto_join: true, replace_after: REPLACE_AFTER, ..Limits::default() })
+}
+
+/// The request of an empty member that was refused under this member's ID and address.
+fn request_of(ensemble: &Ensemble, id: NodeId) -> JoinRequest {
+    let member = ensemble.seat(id).member.environment.options.own().expect("it is listed").clone();
+    JoinRequest { ensemble: "test".into(), member, is_refused: true }
+}
+
+/// The leader's answer to the second of two requests that are further apart than `replace_after`.
+fn insist(ensemble: &mut Ensemble, request: &JoinRequest) -> JoinAnswer {
+    let join = || Event::Join { tag: RequestTag(0), request: Box::new(request.clone()) };
+    ensemble.step(ensemble.leader(), join());
+    ensemble.pass(REPLACE_AFTER * 2);
+    ensemble.step(ensemble.leader(), join());
+    match ensemble.answers.remove(&0) {
+        Some(Ok(Answer::Join(answer))) => *answer,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn waits_with(answer: &JoinAnswer, words: &str) -> bool {
+    matches!(answer, JoinAnswer::Waiting(why) if why.contains(words))
+}
+
+#[test]
+fn only_a_silent_member_at_the_same_address_is_replaced() {
+    let mut ensemble = three();
+    let holder = ensemble.follower();
+    let request = request_of(&ensemble, holder);
+    assert!(waits_with(&insist(&mut ensemble, &request), "replace_after"));
+    ensemble.cut(holder, true);
+    for number in [holder.0, 0x1_0000 + holder.0] {
+        let mut copied = request.clone();
+        copied.member.id = NodeId(number);
+        copied.member.peer = "elsewhere:7271".into();
+        assert!(waits_with(&insist(&mut ensemble, &copied), "belongs to the member at"));
+    }
+    assert_eq!(insist(&mut ensemble, &request), JoinAnswer::Adding, "the first request has removed the silent member");
+}
+
+#[test]
+fn no_member_joins_beside_one_that_knows_no_numbers() {
+    let mut ensemble = three();
+    let old = ensemble.follower();
+    introduce(&mut ensemble, Some(old));
+    let mut request = request_of(&ensemble, old);
+    request.member.name = "m4".into();
+    request.member.peer = "m4:7271".into();
+    for number in [4, 0x1_0004] {
+        request.member.id = NodeId(number);
+        assert!(waits_with(&insist(&mut ensemble, &request), "too old"));
+    }
+}
+
+#[test]
+fn an_emptied_member_elects_no_member_that_lacks_an_acknowledged_write() {
+    let mut ensemble = three();
+    let leader = ensemble.leader();
+    let behind = ensemble.follower();
+    let emptied = NodeId(6 - leader.0 - behind.0);
+    ensemble.cut(behind, true);
+    ensemble.done(leader, &Ask::Put(b"key", 8));
+    ensemble.cut(leader, true);
+    ensemble.wipe(emptied);
+    ensemble.step(emptied, Event::PeerHasData { peer: behind, has_data: true });
+    ensemble.cut(behind, false);
+    ensemble.pass(Duration::from_secs(20));
+    assert!(ensemble.seats.values().all(|seat| seat.member.leader.active().is_none()));
+}

@@ -1,0 +1,316 @@
+//! Entries leave memory once they are on the disk, and are read back for the members that need them.
+
+use std::time::Duration;
+
+use raft::{Fetch, Index, NodeId, Recovered, Write};
+use state::{Damage, State};
+
+use super::membership::remove;
+use super::upgrade::introduce;
+use super::{Ask, DiaryKind, Ensemble, Event, Limits, SPECS, TABLE, protocols};
+use crate::release::{HELD_VERSION, Release};
+use crate::{Batch, PeerMessage};
+
+const KEPT: usize = 8_000;
+
+/// The log of one member.
+#[derive(Clone, Default)]
+pub(super) struct LogOnDisk {
+    written: Recovered<Batch>,
+    is_unreadable: bool,
+    /// While this is set, reads wait here.
+    stalled: Option<Vec<Fetch>>,
+    reads: usize,
+}
+
+impl LogOnDisk {
+    pub(super) fn serve(&mut self, writes: &[Write<Batch>], fetches: &[Fetch]) -> impl Iterator<Item = Event> {
+        writes.iter().for_each(|write| self.written.absorb(write.clone()).expect("writes follow each other"));
+        self.reads += fetches.len();
+        self.stalled.iter_mut().for_each(|stalled| stalled.extend(fetches));
+        fetches.iter().filter(|_| self.stalled.is_none()).map(|&fetch| {
+            let entries = if self.is_unreadable { Err("bad sector".into()) } else { Ok(self.written.read(&fetch)) };
+            Event::Fetched { fetch, entries }
+        })
+    }
+
+    pub(super) fn recovered(&self, limits: &Limits) -> Recovered<Batch> {
+        let mut recovered = self.written.clone();
+        recovered.evict(usize::try_from(limits.log_memory_bytes).expect("it fits memory"));
+        recovered
+    }
+}
+
+fn log(ensemble: &mut Ensemble, id: NodeId) -> &mut LogOnDisk {
+    &mut ensemble.seats.get_mut(&id).expect("it is a member").log
+}
+
+/// Gives the reason for which the member stops.
+fn fail_stalled_read(ensemble: &mut Ensemble, id: NodeId) -> String {
+    let fetch = log(ensemble, id).stalled.take().expect("reads stall")[0];
+    let member = &mut ensemble.seats.get_mut(&id).expect("it is a member").member;
+    member.step(ensemble.now, Event::Fetched { fetch, entries: Err("bad sector".into()) });
+    member.drain(ensemble.now).fatal.expect("it cannot go on")
+}
+
+/// Three members that keep little of the log in memory.
+fn ensemble(limits: Limits) -> Ensemble {
+    let mut ensemble = Ensemble::new(3, Limits { log_memory_bytes: KEPT as u64, ..limits });
+    introduce(&mut ensemble, None);
+    ensemble
+}
+
+/// Some three times as much log as stays in memory. In the tests of `catch_up`, it calls for some six snapshots.
+pub(super) fn write(ensemble: &mut Ensemble) {
+    let leader = ensemble.leader();
+    for number in 0..100u64 {
+        ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
+    }
+    ensemble.pass(Duration::from_secs(1));
+}
+
+fn held_from(ensemble: &Ensemble, id: NodeId) -> Index {
+    ensemble.seat(id).member.raft().held_from()
+}
+
+fn bytes_in_memory(ensemble: &Ensemble, id: NodeId) -> usize {
+    ensemble.seat(id).member.raft().held_weight()
+}
+
+pub(super) fn hash(ensemble: &Ensemble, id: NodeId) -> u128 {
+    ensemble.seat(id).member.machine.state().hash()
+}
+
+#[test]
+fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_the_log() {
+    let mut ensemble = ensemble(Limits::default());
+    let leader = ensemble.leader();
+    let away = ensemble.follower();
+    for _ in 0..5 {
+        write(&mut ensemble);
+        for id in (1..=3).map(NodeId) {
+            let bytes = bytes_in_memory(&ensemble, id);
+            assert!((KEPT..2 * KEPT).contains(&bytes), "{id} has {bytes} bytes of the log in memory");
+            let on_disk = ensemble.seat(id).member.raft().status().base.index;
+            assert_eq!(on_disk, Index::ZERO, "its disk keeps all");
+        }
+    }
+
+    assert!(ensemble.seats.values().all(|seat| seat.log.reads == 0), "a healthy ensemble reads no disk");
+    ensemble.cut(away, true);
+    write(&mut ensemble);
+    assert!((1..=3).all(|id| bytes_in_memory(&ensemble, NodeId(id)) < 2 * KEPT), "a dead member takes no memory");
+    ensemble.cut(away, false);
+    introduce(&mut ensemble, None);
+    ensemble.pass(Duration::from_secs(2));
+    assert_eq!(hash(&ensemble, away), hash(&ensemble, leader));
+    assert!(ensemble.seats.values().all(|seat| seat.ordered.is_empty()), "no member needs a snapshot");
+    assert!(bytes_in_memory(&ensemble, leader) < 2 * KEPT);
+}
+
+#[test]
+fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_stalls() {
+    let mut ensemble = ensemble(Limits::default());
+    write(&mut ensemble);
+    let before = hash(&ensemble, ensemble.leader());
+    let slow = NodeId(3);
+    ensemble.restart();
+    log(&mut ensemble, slow).stalled = Some(Vec::new());
+    ensemble.stand_still(slow, Duration::from_secs(3));
+    assert_eq!(hash(&ensemble, ensemble.leader()), before);
+    write(&mut ensemble);
+    let member = &ensemble.seat(slow).member;
+    assert!(member.machine.applied() == Index::ZERO && member.deadline() > 0, "it waits, and does not spin");
+    assert!(bytes_in_memory(&ensemble, slow) < 2 * KEPT);
+
+    let [fetch] = log(&mut ensemble, slow).stalled.take().unwrap()[..] else { panic!("one read at a time") };
+    let entries = Ok(log(&mut ensemble, slow).written.read(&fetch));
+    ensemble.step(slow, Event::Fetched { fetch, entries });
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(hash(&ensemble, slow), hash(&ensemble, ensemble.leader()));
+}
+
+#[test]
+fn a_new_leader_holds_no_state_for_each_of_many_small_entries() {
+    let mut ensemble = Ensemble::new(1, Limits::default());
+    (0..3).for_each(|_| write(&mut ensemble));
+    ensemble.restart();
+    ensemble.pass(Duration::from_secs(1));
+    let told = ensemble.told(ensemble.leader(), DiaryKind::Readiness);
+    assert!(told.iter().any(|line| line.contains("applying log entries 1 to")), "{told:?}");
+}
+
+#[test]
+fn a_member_stops_if_it_cannot_read_an_entry_to_apply() {
+    let mut ensemble = ensemble(Limits::default());
+    write(&mut ensemble);
+    ensemble.restart();
+    log(&mut ensemble, NodeId(1)).stalled = Some(Vec::new());
+    ensemble.pass(Duration::from_secs(3));
+    let why = fail_stalled_read(&mut ensemble, NodeId(1));
+    assert!(why.contains("cannot read log entry 1: bad sector"), "{why}");
+}
+
+#[test]
+fn requests_wait_while_a_window_of_committed_entries_waits_for_the_disk_of_the_leader() {
+    let mut ensemble = ensemble(Limits { peer_queue_bytes: 2 * KEPT, ..Limits::default() });
+    let leader = ensemble.leader();
+    ensemble.waiting.insert(leader);
+    let answered = (0..50).filter_map(|_| ensemble.ask(leader, &Ask::Put(b"key", KEPT / 8))).count();
+    assert!(answered == 8 && bytes_in_memory(&ensemble, leader) < 2 * KEPT, "{answered}");
+    assert!(ensemble.seat(leader).member.deadline() > 0, "it does not spin");
+    ensemble.waiting.clear();
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.answers.values().filter(|answer| answer.is_ok()).count(), 50 - answered);
+}
+
+#[test]
+fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
+    let mut ensemble = ensemble(Limits::default());
+    let former = ensemble.leader();
+    let away = ensemble.follower();
+    write(&mut ensemble);
+    ensemble.cut(away, true);
+    ensemble.pass(Duration::from_secs(2));
+    ensemble.step(former, Event::Resign);
+    let leader = ensemble.leader();
+    ensemble.step(leader, Event::ConnectionLost(away));
+    ensemble.cut(away, false);
+    ensemble.pass(Duration::from_secs(1));
+    assert!(
+        leader != former
+            && ensemble.seat(away).member.machine.applied() == ensemble.seat(leader).member.machine.applied()
+    );
+    assert_eq!(log(&mut ensemble, leader).reads, 0);
+}
+
+#[test]
+fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
+    for version in [HELD_VERSION - 1, HELD_VERSION] {
+        let mut ensemble = ensemble(Limits::default());
+        let leader = ensemble.leader();
+        let old = ensemble.follower();
+        ensemble.step(leader, Event::PeerRelease { peer: old, release: Release::own(&protocols(), version) });
+        ensemble.done(leader, &Ask::Put(b"first", 8));
+        let durable = ensemble.seat(old).durable;
+        ensemble.still.insert(old, Vec::new());
+        write(&mut ensemble);
+        let held = ensemble.still[&old].iter().filter_map(|event| match event {
+            Event::Peer { message: PeerMessage::Held { index }, .. } => Some(*index),
+            _ => None,
+        });
+        assert_eq!(held.max(), (version == HELD_VERSION).then_some(durable));
+    }
+}
+
+#[test]
+fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
+    let mut ensemble = ensemble(Limits::default());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
+    log(&mut ensemble, leader).is_unreadable = true;
+    write(&mut ensemble);
+    ensemble.cut(victim, true);
+    ensemble.wipe(victim);
+    ensemble.cut(victim, false);
+    ensemble.pass(Duration::from_secs(5));
+    assert_eq!(ensemble.seat(leader).ordered.len(), 1);
+    assert_eq!(ensemble.seat(leader).member.status().scrub.found, 1);
+    assert!(ensemble.seat(leader).diary.iter().any(|entry| entry.is_warning() && entry.text.contains("bad sector")));
+    assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
+    write(&mut ensemble);
+    assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
+}
+
+#[test]
+fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_removed() {
+    let mut ensemble = ensemble(Limits::default());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
+    write(&mut ensemble);
+    ensemble.unsaved.insert(leader);
+    let above = ensemble.seat(leader).member.machine.applied().0;
+    ensemble.step(leader, Event::Peer { from: victim, message: PeerMessage::WantState { above } });
+    ensemble.pass(Duration::from_secs(10));
+    let tried = ensemble.seat(leader).ordered.len();
+    assert!((2..=4).contains(&tried), "{tried} attempts in 10 seconds");
+
+    remove(&mut ensemble, leader, victim).expect("the other two are a quorum");
+    ensemble.cut(victim, true);
+    ensemble.pass(Duration::from_secs(10));
+    assert_eq!(ensemble.seat(leader).ordered.len(), tried);
+}
+
+#[test]
+fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_log_is_unreadable() {
+    let mut ensemble = ensemble(Limits { snapshot_log_bytes: 4 * KEPT as u64, ..Limits::default() });
+    let victim = ensemble.follower();
+    write(&mut ensemble);
+    write(&mut ensemble);
+    let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("one was written");
+    assert!(meta.last.index < held_from(&ensemble, victim));
+    log(&mut ensemble, victim).is_unreadable = true;
+    let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
+    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+    ensemble.step(victim, Event::Decayed);
+    ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
+    let healed = ensemble.seat(victim).member.machine.state();
+    assert_eq!(healed.recompute_hash(), hash(&ensemble, ensemble.leader()));
+}
+
+#[test]
+fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_its_disk() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
+    let alone = ensemble.leader();
+    write(&mut ensemble);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
+
+    // The order is not carried out, as if the snapshot took long.
+    let now = ensemble.now;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
+    write(&mut ensemble);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
+
+    let right = hash(&ensemble, alone);
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+    ensemble.step(alone, Event::Decayed);
+    ensemble.step(alone, Event::SnapshotReceived { meta: order.meta, state: Box::new(order.state) });
+    ensemble.step(alone, Event::SnapshotFailed { why: "its hash differs".into() });
+    ensemble.pass(Duration::from_secs(1));
+    assert_eq!(ensemble.seat(alone).member.machine.state().recompute_hash(), right);
+    assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
+}
+
+#[test]
+fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
+    let alone = ensemble.leader();
+    write(&mut ensemble);
+    let now = ensemble.now;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    member.storage.snapshots.order_now();
+    (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
+    member.step(now, Event::Decayed);
+    assert_eq!(member.drain(now).fatal, None, "it waits for its disk");
+    member.step(now, Event::SnapshotFailed { why: "its hash differs".into() });
+    let why = member.drain(now).fatal.expect("it cannot go on");
+    assert!(why.contains("restart this member"), "{why}");
+}
+
+#[test]
+fn the_only_voter_stops_if_its_memory_fails_and_its_log_is_unreadable() {
+    let mut ensemble = Ensemble::new(1, Limits { log_memory_bytes: KEPT as u64, ..Limits::default() });
+    let alone = ensemble.leader();
+    write(&mut ensemble);
+    log(&mut ensemble, alone).stalled = Some(Vec::new());
+    let meta = log(&mut ensemble, alone).written.base.clone();
+    ensemble.step(alone, Event::Decayed);
+    ensemble.step(alone, Event::SnapshotReceived { meta, state: Box::new(State::new(&SPECS)) });
+    let why = fail_stalled_read(&mut ensemble, alone);
+    assert!(why.contains("restart this member"), "{why}");
+}

@@ -1,0 +1,101 @@
+//! Tests of a member's reaction to corruption that the scrub finds.
+
+use std::time::Duration;
+
+use raft::Index;
+
+use super::{Ask, DiaryKind, Ensemble, Event, Limits, NodeId};
+use crate::member::Corruption;
+
+/// Within which a snapshot is begun.
+const TURN: Duration = Duration::from_millis(200);
+/// Within which one that could not be written is tried again, and not more often.
+const AGAIN: Duration = Duration::from_millis(3_100);
+
+fn segment() -> Corruption {
+    Corruption::Segment { file: "segment 3".into(), what: "segment-3 at offset 4096: rotten".into() }
+}
+
+/// Behind which entry the log of this member begins.
+fn base(ensemble: &Ensemble, id: NodeId) -> Index {
+    let first = ensemble.seat(id).member.raft().entries_after(Index::ZERO).next();
+    first.map_or(ensemble.seat(id).member.machine.applied(), |(index, _)| index.previous())
+}
+
+/// A member alone whose log begins behind a snapshot.
+fn alone_behind_a_snapshot() -> (Ensemble, NodeId) {
+    let mut ensemble = Ensemble::new(1, Limits { snapshot_log_bytes: 2_000, ..Limits::default() });
+    let leader = ensemble.leader();
+    let mut number = 0u64;
+    while base(&ensemble, leader) == Index::ZERO {
+        ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
+        number += 1;
+    }
+    (ensemble, leader)
+}
+
+#[test]
+fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    let victim = ensemble.follower();
+    for number in 0..20u64 {
+        ensemble.done(leader, &Ask::Put(&number.to_le_bytes(), 200));
+    }
+    let applied = ensemble.seat(victim).member.machine.applied();
+    assert_eq!(base(&ensemble, victim), Index::ZERO);
+    ensemble.step(victim, Event::CorruptionFound(segment()));
+    ensemble.pass(TURN);
+    let (meta, state) = ensemble.seat(victim).snapshot.as_ref().expect("a snapshot is written soon");
+    assert_eq!((meta.last.index, state.hash()), (applied, ensemble.seat(victim).member.machine.state().hash()));
+    assert_eq!(base(&ensemble, victim), applied, "nothing of the damaged log is needed any more");
+    assert_eq!(base(&ensemble, leader), Index::ZERO, "the others keep theirs");
+
+    // It is told of until it is gone: that is one finding, and no further snapshot of the same state.
+    ensemble.step(victim, Event::CorruptionFound(segment()));
+    ensemble.pass(TURN);
+    let status = ensemble.seat(victim).status.as_ref().expect("it was told");
+    assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 1));
+    assert_eq!(ensemble.told(victim, DiaryKind::Damage).len(), 1);
+    ensemble.step(victim, Event::CorruptionGone { file: "segment 3".into() });
+    let status = ensemble.seat(victim).status.as_ref().expect("it was told");
+    assert_eq!((status.scrub.healed, status.scrub.damaged.len()), (1, 0));
+    assert!(ensemble.told(victim, DiaryKind::Repaired)[0].contains("at offset 4096"));
+    ensemble.done(leader, &Ask::Put(b"after", 1));
+}
+
+#[test]
+fn a_damaged_snapshot_is_written_anew_and_no_log_goes_on_its_word() {
+    let (mut ensemble, leader) = alone_behind_a_snapshot();
+    let before = base(&ensemble, leader);
+    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
+    let what = "snapshot: block 3 is rotten, at byte 77".to_owned();
+    let file = format!("snapshot-{:020}", meta.last.index.0);
+    ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what }));
+    ensemble.pass(TURN);
+    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("another one is written soon");
+    assert!(anew.last >= meta.last);
+    assert_eq!(base(&ensemble, leader), before, "the log reaches back to the last snapshot that is whole");
+    assert!(ensemble.told(leader, DiaryKind::Damage)[0].contains("at byte 77"));
+}
+
+#[test]
+fn what_takes_the_place_of_a_damaged_snapshot_is_tried_until_it_is_written() {
+    let (mut ensemble, leader) = alone_behind_a_snapshot();
+    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
+    ensemble.unsaved.insert(leader);
+    let file = format!("snapshot-{:020}", meta.last.index.0);
+    ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what: "snapshot: rotten".into() }));
+    ensemble.pass(TURN);
+    let failed = |ensemble: &Ensemble| {
+        let told = ensemble.told(leader, DiaryKind::Snapshot);
+        told.iter().filter(|line| line.starts_with("cannot write")).count()
+    };
+    assert_eq!(failed(&ensemble), 1);
+    ensemble.pass(AGAIN);
+    assert_eq!(failed(&ensemble), 2, "not again and again, but again");
+    ensemble.unsaved.clear();
+    ensemble.pass(AGAIN);
+    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("nothing is logged, and it is written all the same");
+    assert!(anew.last >= meta.last);
+}

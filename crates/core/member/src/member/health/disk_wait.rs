@@ -1,0 +1,53 @@
+//! The time for which this member's log has been waiting for its disk.
+
+use raft::Ticket;
+
+use super::timeouts::long_stall_timeout;
+use crate::Now;
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+
+/// The log's unfinished writes. Times are nanoseconds of the awake clock.
+#[derive(Default)]
+pub(super) struct DiskWait {
+    /// The time since which the log has work and has finished no write.
+    writing_since: Option<u64>,
+    /// The newest write that was handed out.
+    newest_write: Ticket,
+}
+
+impl DiskWait {
+    pub(super) fn note_write(&mut self, environment: &Environment, ticket: Ticket) {
+        self.newest_write = ticket;
+        self.writing_since.get_or_insert(environment.clock.awake());
+    }
+
+    pub(super) fn note_written(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        now: Now,
+        ticket: Ticket,
+    ) {
+        // An election needs the disks of a quorum. If its timeout is shorter than their writes, it never ends.
+        if consensus.soft_state().leader.is_none()
+            && self.disk_wait(environment) >= environment.options.pacing().election_min
+        {
+            consensus.check_stall(environment, now, self.disk_wait(environment), environment.options.id);
+        }
+        self.writing_since = (ticket < self.newest_write).then_some(environment.clock.awake());
+    }
+
+    pub(super) fn disk_wait(&self, environment: &Environment) -> u64 {
+        self.writing_since.map_or(0, |since| environment.clock.awake() - since)
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.writing_since.is_some()
+    }
+
+    /// Whether the log has finished no write for the long stall timeout.
+    pub(super) fn is_stalled(&self, environment: &Environment, consensus: &Consensus) -> bool {
+        self.disk_wait(environment) >= long_stall_timeout(environment, consensus)
+    }
+}

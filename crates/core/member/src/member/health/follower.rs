@@ -1,0 +1,157 @@
+//! Progress as a follower or learner sees it: whether it can serve current data. It may not know its clients.
+
+use raft::{Envelope, Index, LogId, Message, Role};
+
+use super::disk_wait::DiskWait;
+use super::timeouts::{allowance, contact_timeout, long_stall_timeout, stall_timeout};
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::{DiaryKind, PeerMessage};
+
+/// The contact with the leader of the present term.
+#[derive(Default)]
+struct LeaderContact {
+    /// Its last heartbeat or entries.
+    heard_at: u64,
+    /// The last part of a long message or of a snapshot.
+    received_at: Option<u64>,
+    /// The time since which the leader reports that it does not hear this member.
+    missed_since: Option<u64>,
+}
+
+impl LeaderContact {
+    fn new(awake: u64) -> LeaderContact {
+        LeaderContact { heard_at: awake, ..LeaderContact::default() }
+    }
+}
+
+/// The distance to the commit index. It outlasts connections and leaders, because a new one brings no data by itself.
+#[derive(Default)]
+struct Lag {
+    /// The highest commit index that a leader has announced.
+    commit: Index,
+    /// A committed entry that is not applied here, and the time since which that is known.
+    goal: Option<(Index, u64)>,
+    /// The end of the log and the applied index at the last progress.
+    position: (LogId, Index),
+    moved_at: u64,
+    is_behind: bool,
+}
+
+/// A follower's measurements of its own progress.
+#[derive(Default)]
+pub(super) struct FollowerProgress {
+    contact: LeaderContact,
+    lag: Lag,
+}
+
+impl FollowerProgress {
+    /// The term or the leader has changed. The lag ends only if this member is the new leader.
+    pub(super) fn restart(&mut self, awake: u64, leads: bool) {
+        self.contact = LeaderContact::new(awake);
+        if leads {
+            self.lag = Lag::default();
+        }
+    }
+
+    /// A part of a long message or of a snapshot has arrived from the leader.
+    pub(super) fn receiving(&mut self, awake: u64) {
+        self.contact.received_at = Some(awake);
+    }
+
+    /// Records whether the leader reports that this member's messages do not reach it.
+    pub(super) fn missed(&mut self, is_missed: bool, awake: u64) {
+        self.contact.missed_since = is_missed.then(|| self.contact.missed_since.unwrap_or(awake));
+    }
+
+    pub(super) fn is_behind(&self) -> bool {
+        self.lag.is_behind
+    }
+
+    pub(super) fn heard_leader(&mut self, environment: &Environment, message: &PeerMessage) {
+        let PeerMessage::Raft(Envelope { message, .. }) = message else { return };
+        let commit = match message {
+            Message::Heartbeat { commit, .. } | Message::Commit { commit } => commit.index,
+            Message::AppendEntries { commit, .. } => *commit,
+            _ => return,
+        };
+        self.contact.heard_at = environment.clock.awake();
+        self.lag.commit = self.lag.commit.max(commit);
+    }
+
+    /// Whether data of the leader are arriving, or on their way to the disk.
+    pub(super) fn is_taking_entries(&self, environment: &Environment, consensus: &Consensus, disk: &DiskWait) -> bool {
+        let is_recent = |at: u64| environment.clock.awake() - at < contact_timeout(environment);
+        let is_writing = disk.is_writing() && !disk.is_stalled(environment, consensus);
+        is_writing || self.contact.received_at.is_some_and(is_recent)
+    }
+
+    pub(super) fn check_lag(&mut self, environment: &mut Environment, consensus: &Consensus, disk: &DiskWait) {
+        assert!(consensus.soft_state().role != Role::Leader, "a leader has no lag");
+        let awake = environment.clock.awake();
+        let timeout = stall_timeout(environment, consensus);
+        let marks = consensus.raft().positions();
+        // The other members commit without this one, so its clients need not wait for a slow disk.
+        let is_disk_slow = disk.disk_wait(environment) >= contact_timeout(environment);
+        let is_working =
+            (self.is_taking_entries(environment, consensus, disk) && !is_disk_slow) || marks.applied < marks.commit;
+        let is_overdue = self.is_lag_overdue(environment, consensus);
+        let has_contact = consensus.soft_state().leader.is_some() && !self.is_leader_silent(environment, consensus);
+        // A slow link falls silent again and again. Only a long silence stops the clock of the goal.
+        let is_alone = awake - self.contact.heard_at >= long_stall_timeout(environment, consensus);
+        let lag = &mut self.lag;
+        let position = (marks.last, marks.applied);
+        let was_behind = lag.is_behind;
+        if std::mem::replace(&mut lag.position, position) != position
+            || is_working
+            || !has_contact
+            || lag.goal.is_none()
+        {
+            lag.moved_at = awake;
+        }
+        if lag.goal.is_none_or(|(goal, _)| goal <= marks.applied) {
+            lag.goal = (marks.applied < lag.commit).then_some((lag.commit, awake));
+            // A goal that was reached late is old itself.
+            lag.is_behind &= is_overdue && lag.goal.is_some();
+        } else if has_contact {
+            lag.is_behind |= is_overdue || awake - lag.moved_at >= timeout;
+        } else if is_alone && !lag.is_behind {
+            lag.goal = None;
+        }
+        let line = match (was_behind, lag.is_behind) {
+            (false, true) => format!("stops serving: entry {} is committed, {} is applied", lag.commit, marks.applied),
+            (true, false) => "has caught up, serving".to_owned(),
+            _ => return,
+        };
+        environment.diary.note(DiaryKind::Readiness, line);
+        environment.status_due = true;
+    }
+
+    /// Whether this member has lacked a committed entry for longer than a request may wait.
+    pub(super) fn is_lag_overdue(&self, environment: &Environment, consensus: &Consensus) -> bool {
+        let limit = || environment.request_timeout().max(long_stall_timeout(environment, consensus));
+        self.lag.goal.is_some_and(|(_, since)| environment.clock.awake() - since >= limit())
+    }
+
+    /// Elections may wait longer for a paused leader. Clients cannot: if it runs, it counts the time of their leases.
+    pub(super) fn is_leader_silent(&self, environment: &Environment, consensus: &Consensus) -> bool {
+        let timeout = contact_timeout(environment);
+        environment.clock.awake() - self.contact.heard_at > timeout + allowance(environment, consensus).min(timeout)
+    }
+
+    /// The reason why this member cannot serve current data, although it knows a leader.
+    pub(super) fn stall(&self, environment: &Environment, consensus: &Consensus) -> Option<&'static str> {
+        let is_long = |since: u64| environment.clock.awake() - since >= contact_timeout(environment);
+        if consensus.soft_state().role == Role::Leader || consensus.soft_state().leader.is_none() {
+            None
+        } else if self.is_leader_silent(environment, consensus) {
+            Some("it is not reachable")
+        } else if self.lag.is_behind {
+            Some("this member is far behind")
+        } else if self.contact.missed_since.is_some_and(is_long) {
+            Some("the messages of this member do not reach it")
+        } else {
+            None
+        }
+    }
+}

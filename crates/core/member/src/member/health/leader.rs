@@ -1,0 +1,317 @@
+//! Progress as the leader sees it: the followers that take its entries, and its step-down without a quorum of them. It may not know
+//! what entries hold.
+
+use std::collections::BTreeMap;
+
+use raft::{Envelope, FlowStatus, Index, Input, Lane, Message, NodeId, PeerStatus, Role};
+
+use super::disk_wait::DiskWait;
+use super::timeouts::{LONG_STALL, SECOND, exchanges_progress, long_stall_timeout, stall_timeout};
+use crate::member::common::environment::Environment;
+use crate::member::common::quorum::is_majority;
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::{DiaryKind, Finding, FindingKind, Now, PeerMessage, ProgressReport};
+
+/// A follower that needs a snapshot gets this multiple of the timeout: no byte moves while the snapshot is written or loaded.
+const SNAPSHOT_FACTOR: u64 = 8;
+/// If an election would need a silent voter, the leader waits for this multiple of the timeout.
+const ABSENT_FACTOR: u64 = 5;
+/// The timeout doubles with each step-down that no commit follows, at most this often.
+const DOUBLINGS_MAX: u32 = 5;
+/// After a step-down, a member's priority does not bring the leadership back for this time.
+const UNFIT_TIME: u64 = 300 * SECOND;
+/// A stalled link stays a finding for this time, because each new connection works until its first large message.
+const LINK_MEMORY: u64 = 10 * SECOND;
+/// Lost entries stay a finding for this time, although the leader replaces them at once.
+const LOSS_MEMORY: u64 = 60 * SECOND;
+/// Wall clocks may differ by this time.
+const CLOCK_SKEW_MAX_MILLISECONDS: u64 = 2_000;
+
+/// The followers of the present term. Empty unless this member leads.
+#[derive(Default)]
+struct Replication {
+    followers: BTreeMap<NodeId, Follower>,
+    commit: Index,
+    /// The last time at which the commit index moved, or no entry waited.
+    committed_at: u64,
+}
+
+#[derive(Default)]
+struct Follower {
+    matched: Index,
+    /// The last time at which it took entries, or lacked none.
+    moved_at: u64,
+    needs_snapshot: bool,
+    /// Its last message in each lane.
+    control_at: u64,
+    bulk_at: u64,
+    /// The last check at which the control lane was silent.
+    absent_at: u64,
+    report: ProgressReport,
+    /// The time since which its wall clock differs, and the seconds that it is ahead.
+    skew: Option<(u64, i64)>,
+}
+
+/// The consequences of this member's step-downs.
+#[derive(Default)]
+struct StepDowns {
+    /// Their number since the commit index reached `commit`.
+    count: u32,
+    commit: Index,
+    abstains_until: u64,
+    unfit_until: u64,
+}
+
+impl StepDowns {
+    fn note_commit(&mut self, commit: Index) {
+        if std::mem::replace(&mut self.commit, commit) != commit {
+            self.count = 0;
+        }
+    }
+}
+
+impl Follower {
+    fn new(awake: u64) -> Follower {
+        Follower { moved_at: awake, control_at: awake, bulk_at: awake, ..Follower::default() }
+    }
+
+    fn observe(&mut self, peer: &PeerStatus, last: Index, awake: u64, timeout: u64) {
+        if std::mem::replace(&mut self.matched, peer.matched) != peer.matched || peer.matched == last {
+            self.moved_at = awake;
+            self.needs_snapshot = false;
+        }
+        self.needs_snapshot |= peer.flow == FlowStatus::Snapshot;
+        if awake - self.control_at >= timeout / 2 {
+            self.absent_at = awake;
+            self.report = ProgressReport::default();
+            self.skew = None;
+        }
+    }
+
+    /// Whether it answers heartbeats, and has taken no entry for `timeout`.
+    fn is_stalled(&self, awake: u64, timeout: u64) -> bool {
+        awake - self.moved_at.max(self.absent_at) >= timeout * if self.needs_snapshot { SNAPSHOT_FACTOR } else { 1 }
+    }
+}
+
+impl Replication {
+    fn new(awake: u64) -> Replication {
+        Replication { committed_at: awake, ..Replication::default() }
+    }
+
+    fn heard_bulk(&mut self, from: NodeId, awake: u64) {
+        self.followers.entry(from).and_modify(|follower| follower.bulk_at = awake);
+    }
+
+    /// The longer silence of a follower's two lanes.
+    fn silence(&self, id: NodeId, awake: u64) -> u64 {
+        self.followers.get(&id).map_or(0, |follower| awake - follower.control_at.min(follower.bulk_at))
+    }
+
+    fn is_disk_stalled(&self, id: NodeId) -> bool {
+        self.followers.get(&id).is_some_and(|follower| follower.report.is_disk_stalled)
+    }
+
+    fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: u64) {
+        let Some(follower) = self.followers.get_mut(&from) else { return };
+        follower.report = report;
+        if report.is_busy || report.is_disk_stalled {
+            follower.moved_at = awake;
+        }
+        let ahead = report.unix_milliseconds.wrapping_sub(now.unix_milliseconds).cast_signed();
+        let since = follower.skew.map_or(awake, |(since, _)| since);
+        let seconds = ahead.saturating_add(500).div_euclid(1_000);
+        follower.skew = (ahead.unsigned_abs() > CLOCK_SKEW_MAX_MILLISECONDS).then_some((since, seconds));
+    }
+}
+
+/// A leader's measurements of its followers, and their consequences beyond its term.
+#[derive(Default)]
+pub(super) struct LeaderProgress {
+    replication: Replication,
+    step_downs: StepDowns,
+    /// Findings that outlast their evidence, each with its end. At most three for each member.
+    remembered: BTreeMap<Finding, u64>,
+}
+
+impl LeaderProgress {
+    /// The term or the leader has changed.
+    pub(super) fn restart(&mut self, awake: u64) {
+        self.replication = Replication::new(awake);
+    }
+
+    /// Drops expired findings, and resets the count of step-downs if the commit index has moved.
+    pub(super) fn age(&mut self, awake: u64, commit: Index) {
+        self.remembered.retain(|_, until| *until > awake);
+        self.step_downs.note_commit(commit);
+    }
+
+    /// Whether this member lets the others campaign first, after a step-down.
+    pub(super) fn abstains(&self, awake: u64) -> bool {
+        awake < self.step_downs.abstains_until
+    }
+
+    /// Whether this member has stepped down within [`UNFIT_TIME`].
+    pub(super) fn has_stepped_down(&self, awake: u64) -> bool {
+        awake < self.step_downs.unfit_until
+    }
+
+    pub(super) fn remembered(&self) -> impl Iterator<Item = &Finding> {
+        self.remembered.keys()
+    }
+
+    /// A part of a long message has arrived from a follower.
+    pub(super) fn heard_bulk(&mut self, from: NodeId, awake: u64) {
+        self.replication.heard_bulk(from, awake);
+    }
+
+    /// See [`Replication::silence`].
+    pub(super) fn silence(&self, id: NodeId, awake: u64) -> u64 {
+        self.replication.silence(id, awake)
+    }
+
+    /// Records a follower's progress report.
+    pub(super) fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: u64) {
+        self.replication.reported(from, report, now, awake);
+    }
+
+    /// Whether a member's log finishes no write. A follower knows this only of itself.
+    pub(super) fn is_disk_stalled(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        disk: &DiskWait,
+        id: NodeId,
+    ) -> bool {
+        if id == environment.options.id {
+            disk.is_stalled(environment, consensus)
+        } else {
+            self.replication.is_disk_stalled(id)
+        }
+    }
+
+    pub(super) fn heard_follower(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        from: NodeId,
+        message: &PeerMessage,
+    ) {
+        let Some(follower) = self.replication.followers.get_mut(&from) else { return };
+        match message.lane() {
+            Lane::Control => follower.control_at = environment.clock.awake(),
+            Lane::Bulk => follower.bulk_at = environment.clock.awake(),
+        }
+        if let PeerMessage::Raft(Envelope { term, message: Message::AppendRejected { previous, .. }, .. }) = message
+            && *term == consensus.soft_state().term
+            && *previous <= follower.matched
+            && self.remember(environment, from, FindingKind::LostEntries, LOSS_MEMORY)
+        {
+            let name = environment.diary.name(from);
+            environment
+                .diary
+                .note(DiaryKind::Disk, format!("finds that {name} has lost the acknowledged entry {previous}"));
+        }
+    }
+
+    /// Whether a follower's last report speaks against it as the next leader.
+    pub(super) fn reports_stall(&self, id: NodeId) -> bool {
+        let report = self.replication.followers.get(&id).map(|follower| follower.report);
+        report.is_some_and(|report| report.has_stepped_down || report.is_behind || report.is_disk_stalled)
+    }
+
+    /// Whether the finding is new.
+    fn remember(&mut self, environment: &Environment, member: NodeId, kind: FindingKind, time: u64) -> bool {
+        self.remembered.insert(Finding { member, kind }, environment.clock.awake() + time).is_none()
+    }
+
+    pub(super) fn check_replication(
+        &mut self,
+        environment: &Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        disk: &DiskWait,
+    ) {
+        assert!(consensus.soft_state().role == Role::Leader, "only a leader replicates");
+        let awake = environment.clock.awake();
+        let timeout = stall_timeout(environment, consensus);
+        let core = consensus.raft().status();
+        let Some(leading) = core.leading else { return };
+        self.replication.followers.retain(|id, _| leading.peers.contains_key(id));
+        for (&id, peer) in &leading.peers {
+            let sends_pings = exchanges_progress(environment, connections, id);
+            let follower = self.replication.followers.entry(id).or_insert_with(|| Follower::new(awake));
+            follower.observe(peer, core.last.index, awake, timeout);
+            if !sends_pings && connections.is_connected(id) {
+                // An older release cannot report that it is only slow.
+                follower.moved_at = awake;
+            }
+            if !sends_pings {
+                follower.bulk_at = awake;
+            } else if awake - follower.bulk_at.max(follower.absent_at) >= timeout {
+                self.remember(environment, id, FindingKind::SendsNoRequests, LINK_MEMORY);
+            }
+        }
+        let replication = &mut self.replication;
+        if std::mem::replace(&mut replication.commit, core.commit) != core.commit || core.commit == core.last.index {
+            replication.committed_at = awake;
+        }
+        let timeout = timeout << self.step_downs.count;
+        if awake - replication.committed_at >= timeout {
+            self.step_down_if_stalled(environment, consensus, disk, timeout);
+        }
+    }
+
+    /// Nothing was committed for `timeout`. Another leader helps only if links are the cause, and the other voters can elect one.
+    fn step_down_if_stalled(
+        &mut self,
+        environment: &Environment,
+        consensus: &mut Consensus,
+        disk: &DiskWait,
+        timeout: u64,
+    ) {
+        let awake = environment.clock.awake();
+        let own = environment.options.id;
+        let followers = &self.replication.followers;
+        let stalled: Vec<NodeId> =
+            followers.iter().filter(|(_, follower)| follower.is_stalled(awake, timeout)).map(|(id, _)| *id).collect();
+        let is_present = |id| followers.get(&id).is_none_or(|follower| follower.absent_at < awake);
+        let works =
+            |id| is_present(id) && !stalled.contains(&id) && !self.is_disk_stalled(environment, consensus, disk, id);
+        let membership = consensus.raft().membership();
+        // A silent voter is probably down, but it may be cut off from this member alone.
+        let tries_absent = awake - self.replication.committed_at >= timeout * ABSENT_FACTOR;
+        let has_successor = is_majority(membership, |id| {
+            id != own && (tries_absent || is_present(id)) && !self.is_disk_stalled(environment, consensus, disk, id)
+        });
+        if stalled.is_empty() || is_majority(membership, works) || !has_successor {
+            return;
+        }
+        for id in stalled {
+            self.remember(environment, id, FindingKind::GetsNoEntries, LINK_MEMORY);
+        }
+        // Its log is the longest, so it would win again.
+        self.step_downs.abstains_until = awake + 2 * stall_timeout(environment, consensus);
+        self.step_downs.unfit_until = awake + UNFIT_TIME;
+        self.step_downs.count = (self.step_downs.count + 1).min(DOUBLINGS_MAX);
+        consensus.step(Input::ReplicationStalled);
+    }
+
+    pub(super) fn findings_of_followers(&self, environment: &Environment, consensus: &Consensus) -> Vec<Finding> {
+        let awake = environment.clock.awake();
+        let timeout = long_stall_timeout(environment, consensus);
+        let of_follower = |(&member, follower): (&NodeId, &Follower)| {
+            // One late report looks like a clock that is behind.
+            let skew = follower.skew.filter(|(since, _)| awake - since >= LONG_STALL);
+            let kinds = [
+                follower.is_stalled(awake, timeout).then_some(FindingKind::GetsNoEntries),
+                follower.report.is_disk_stalled.then_some(FindingKind::DiskStalled),
+                follower.report.is_behind.then_some(FindingKind::Behind),
+                skew.map(|(_, ahead_seconds)| FindingKind::ClockSkew { ahead_seconds }),
+            ];
+            kinds.into_iter().flatten().map(move |kind| Finding { member, kind })
+        };
+        self.replication.followers.iter().flat_map(of_follower).collect()
+    }
+}

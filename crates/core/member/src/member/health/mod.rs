@@ -1,0 +1,10 @@
+//! Detection of stalled links and disks, and of members that should not lead.
+//!
+//! This room may import `common`, `peers`, `consensus` and `storage`.
+
+mod disk_wait;
+pub(super) mod fitness;
+mod follower;
+mod leader;
+pub(super) mod progress;
+mod timeouts;

@@ -1,0 +1,220 @@
+//! Progress of replication: a member is healthy if entries reach it and its disk, not if heartbeats do. It may not know why a link
+//! or a disk stalls.
+//!
+//! - A leader whose entries reach no quorum steps down, and lets the others campaign first ([`LeaderProgress`]).
+//! - A follower that cannot serve current data shows its clients no leader ([`FollowerProgress`]).
+//! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled one.
+//!
+//! Times are nanoseconds of the awake clock, so a member blames no peer for its own pause. Safety depends on nothing here.
+
+use raft::{Cause, NodeId, Role, Ticket, Trigger};
+
+use super::disk_wait::DiskWait;
+use super::follower::FollowerProgress;
+use super::leader::LeaderProgress;
+use super::timeouts::{SECOND, contact_timeout, exchanges_progress};
+use crate::clock::MILLISECOND;
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::{Finding, FindingKind, Now, PeerMessage, ProgressReport};
+/// Reports in each contact timeout.
+const REPORTS_PER_TIMEOUT: u64 = 3;
+/// Each election adds this time to a leaky bucket. The fourth within that time passes the mark.
+const ELECTION_COST: u64 = 30 * SECOND;
+const ELECTIONS_MARK: u64 = 3 * ELECTION_COST;
+const ELECTIONS_MAX: u64 = ELECTIONS_MARK + 20 * SECOND;
+
+/// This member's measurements of progress.
+#[derive(Default)]
+pub(in crate::member) struct Progress {
+    disk: DiskWait,
+    follower: FollowerProgress,
+    leader: LeaderProgress,
+    /// The time of the next reports, by the monotonic clock.
+    report_at: u64,
+    /// The time at which the bucket of elections is empty. Followers copy it from the leader, so it survives restarts.
+    calm_at: u64,
+}
+
+impl Progress {
+    /// The periodic check, once in every heartbeat interval.
+    pub(in crate::member) fn check_progress(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        now: Now,
+    ) {
+        let awake = environment.clock.awake();
+        self.leader.age(awake, consensus.raft().positions().commit);
+        if consensus.soft_state().role == Role::Leader {
+            self.leader.check_replication(environment, consensus, connections, &self.disk);
+        } else {
+            self.follower.check_lag(environment, consensus, &self.disk);
+        }
+        if now.nanoseconds >= self.report_at {
+            let interval = contact_timeout(environment) / REPORTS_PER_TIMEOUT;
+            self.report_at = now.nanoseconds.saturating_add(interval);
+            self.send_progress(environment, consensus, connections, now);
+        }
+    }
+
+    /// The term or the leader has changed.
+    pub(in crate::member) fn restart_progress(&mut self, environment: &Environment, consensus: &Consensus) {
+        let awake = environment.clock.awake();
+        let leads = consensus.soft_state().role == Role::Leader;
+        self.follower.restart(awake, leads);
+        self.leader.restart(awake);
+        if !leads {
+            return;
+        }
+        if !matches!(
+            consensus.soft_state().cause,
+            Cause::Elected { trigger: Trigger::Transfer { .. } | Trigger::Alone, .. }
+        ) {
+            self.calm_at = (self.calm_at.max(awake) + ELECTION_COST).min(awake + ELECTIONS_MAX);
+        }
+    }
+
+    /// A peer's message has arrived.
+    pub(in crate::member) fn note_message(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        from: NodeId,
+        message: &PeerMessage,
+    ) {
+        if consensus.soft_state().role == Role::Leader {
+            self.leader.heard_follower(environment, consensus, from, message);
+        } else if consensus.soft_state().leader == Some(from) {
+            self.follower.heard_leader(environment, message);
+        }
+    }
+
+    /// A further part of a long message or of a snapshot has arrived.
+    pub(in crate::member) fn note_receiving(&mut self, environment: &Environment, consensus: &Consensus, from: NodeId) {
+        self.leader.heard_bulk(from, environment.clock.awake());
+        if consensus.soft_state().leader == Some(from) {
+            self.follower.receiving(environment.clock.awake());
+        }
+    }
+
+    /// See [`DiskWait::note_write`].
+    pub(in crate::member) fn note_write(&mut self, environment: &Environment, ticket: Ticket) {
+        self.disk.note_write(environment, ticket);
+    }
+
+    /// See [`DiskWait::note_written`].
+    pub(in crate::member) fn note_written(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        now: Now,
+        ticket: Ticket,
+    ) {
+        self.disk.note_written(environment, consensus, now, ticket);
+    }
+
+    /// See [`LeaderProgress::is_disk_stalled`].
+    pub(in crate::member) fn is_disk_stalled(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        id: NodeId,
+    ) -> bool {
+        self.leader.is_disk_stalled(environment, consensus, &self.disk, id)
+    }
+
+    /// See [`LeaderProgress::reports_stall`].
+    pub(super) fn reports_stall(&self, id: NodeId) -> bool {
+        self.leader.reports_stall(id)
+    }
+
+    /// See [`FollowerProgress::is_lag_overdue`].
+    pub(in crate::member) fn is_lag_overdue(&self, environment: &Environment, consensus: &Consensus) -> bool {
+        self.follower.is_lag_overdue(environment, consensus)
+    }
+
+    /// See [`FollowerProgress::is_leader_silent`].
+    pub(in crate::member) fn is_leader_silent(&self, environment: &Environment, consensus: &Consensus) -> bool {
+        self.follower.is_leader_silent(environment, consensus)
+    }
+
+    /// See [`FollowerProgress::stall`].
+    pub(in crate::member) fn stall(&self, environment: &Environment, consensus: &Consensus) -> Option<&'static str> {
+        self.follower.stall(environment, consensus)
+    }
+
+    /// Whether this member lets an election timeout pass: it has just stepped down, or its own vote would wait for its disk.
+    pub(in crate::member) fn is_unfit_to_campaign(&self, environment: &Environment) -> bool {
+        self.leader.abstains(environment.clock.awake())
+            || self.disk.disk_wait(environment) >= environment.options.pacing().election_min
+    }
+
+    fn send_progress(&self, environment: &mut Environment, consensus: &Consensus, connections: &Connections, now: Now) {
+        let awake = environment.clock.awake();
+        let leads = consensus.soft_state().role == Role::Leader;
+        for &peer in connections.connected() {
+            if !(leads || consensus.soft_state().leader == Some(peer))
+                || !exchanges_progress(environment, connections, peer)
+            {
+                continue;
+            }
+            let report = ProgressReport {
+                unix_milliseconds: now.unix_milliseconds,
+                elections_milliseconds: self.calm_at.saturating_sub(awake) / MILLISECOND,
+                misses_receiver: self.leader.silence(peer, awake) >= contact_timeout(environment),
+                is_busy: self.follower.is_taking_entries(environment, consensus, &self.disk),
+                is_disk_stalled: self.is_disk_stalled(environment, consensus, environment.options.id),
+                is_behind: self.follower.is_behind(),
+                has_stepped_down: self.leader.has_stepped_down(awake),
+            };
+            environment.effects.send.push((peer, PeerMessage::Progress(report)));
+            environment.effects.send.extend((!leads).then_some((peer, PeerMessage::BulkPing)));
+        }
+    }
+
+    pub(in crate::member) fn handle_progress(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        now: Now,
+        from: NodeId,
+        report: ProgressReport,
+    ) {
+        let awake = environment.clock.awake();
+        if consensus.soft_state().role == Role::Leader {
+            self.leader.reported(from, report, now, awake);
+        } else if consensus.soft_state().leader == Some(from) {
+            self.follower.missed(report.misses_receiver, awake);
+            self.calm_at = awake + report.elections_milliseconds.saturating_mul(MILLISECOND).min(ELECTIONS_MAX);
+        }
+    }
+
+    /// The faults that this member sees, in order.
+    ///
+    /// `refusing` names the peers that refuse this member's data folder.
+    pub(in crate::member) fn findings(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        refusing: impl Iterator<Item = NodeId>,
+    ) -> Vec<Finding> {
+        let member = environment.options.id;
+        let is_restless = self.calm_at > environment.clock.awake() + ELECTIONS_MARK;
+        let own = [
+            (FindingKind::DiskStalled, self.is_disk_stalled(environment, consensus, member)),
+            (FindingKind::Behind, self.follower.is_behind()),
+            (FindingKind::LostEntries, consensus.raft().missing().is_some()),
+            (FindingKind::FrequentElections, is_restless),
+        ];
+        let mut findings = self.leader.findings_of_followers(environment, consensus);
+        findings.extend(own.into_iter().filter_map(|(kind, holds)| holds.then_some(Finding { member, kind })));
+        findings.extend(refusing.map(|by| Finding { member, kind: FindingKind::FolderRefused { by } }));
+        findings.extend(self.leader.remembered());
+        findings.sort_unstable();
+        findings.dedup();
+        findings
+    }
+}

@@ -1,0 +1,500 @@
+//! The work of an active leader: chooses the next request or expired lease, and calls its protocol within a budget.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use raft::{Index, NodeId, Tag, Term};
+use state::{Formats, Lease, LeaseId, State};
+
+use super::background::BackgroundQueue;
+use super::context::DecisionContext;
+use super::decision::Decider;
+use super::entry_times::EntryTimes;
+use super::history::HistoryBound;
+use super::pipeline::{Pipeline, Tail};
+use super::quota::is_near;
+use super::replies::BarrierRequest;
+use super::report::{Report, Tally};
+use super::verdict::RefusedHere;
+use crate::containment::Interruption;
+use crate::member::common::backlog::{Backlog, Next};
+use crate::member::common::job::{Call, JobResult, Task};
+use crate::member::common::request::{Request, Requester, Response};
+use crate::member::leases::ages::LeaseAges;
+use crate::member::leases::checkpoints::Checkpoints;
+use crate::message::{Decline, LeaderResponse};
+use crate::{Batch, Context, Expiry, LeaseRenewal, Limits, Now, Protocol, ProtocolId};
+/// Turns of deleting for which other protocols simply wait.
+const SHORT_DELETION_TURNS: u64 = 8;
+
+/// The state of a leader besides its log. It lasts for at most one term.
+pub(in crate::member) struct LeaderState {
+    term: Term,
+    decider: Decider,
+    background: BackgroundQueue,
+    checkpoints: Checkpoints,
+    history: HistoryBound,
+    /// The cost of this turn's decisions. Requests may spend one step, and so may the ends of each protocol's leases.
+    spent: u64,
+}
+
+/// What a leader's turn wants from Raft.
+pub(super) enum RaftRequest {
+    /// Append this entry; say at which index with [`LeaderState::proposed`].
+    Propose(Batch),
+    /// Prove leadership; say so with [`LeaderState::proven`].
+    Barrier(Tag),
+}
+
+impl LeaderState {
+    /// Changes that the decisions of one entry may make, but for those of the last of them.
+    const CHANGES_PER_ENTRY: u64 = 10_000;
+
+    /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
+    const EXPIRIES_PER_TURN: usize = 256;
+
+    /// Starts to lead: `committed` is applied up to some entry, `tail` is the rest of the log, `backlog` came before.
+    ///
+    /// # Errors
+    /// The tail holds an entry that cannot be applied.
+    pub(super) fn new(
+        term: Term,
+        committed: &State,
+        tail: Tail,
+        awake: u64,
+        backlog: Backlog,
+    ) -> Result<LeaderState, String> {
+        let (pipeline, working) = Pipeline::of_tail(committed, tail)?;
+        Ok(LeaderState {
+            term,
+            decider: Decider::new(working, pipeline, backlog, awake),
+            background: BackgroundQueue::default(),
+            checkpoints: Checkpoints::new(awake),
+            history: HistoryBound::default(),
+            spent: 0,
+        })
+    }
+
+    pub(in crate::member) fn term(&self) -> Term {
+        self.term
+    }
+
+    /// The state after all that was decided, to give back memory of it.
+    pub(in crate::member) fn newest_mut(&mut self) -> &mut State {
+        self.decider.working.state_mut()
+    }
+
+    /// All states that it holds, to damage them on purpose.
+    #[cfg(debug_assertions)]
+    pub(in crate::member) fn states_mut(&mut self) -> impl Iterator<Item = &mut State> {
+        self.decider.pipeline.states_mut().chain(self.decider.working.states_mut())
+    }
+
+    /// Takes a request of a member (perhaps this one). `timeout` is how long an asker waits for an answer, in
+    /// nanoseconds: what is older need not be decided any more.
+    pub(in crate::member) fn request(&mut self, request: Request, timeout: u64) {
+        self.decider.backlog.push(request, timeout);
+    }
+
+    /// Takes a question for the read point.
+    pub(in crate::member) fn ask_read(&mut self, asker: Requester) {
+        self.decider.replies.ask(asker, BarrierRequest::Read);
+    }
+
+    /// Takes a question for a lease, which may begin its time anew.
+    pub(in crate::member) fn ask_lease(
+        &mut self,
+        asker: Requester,
+        lease: LeaseId,
+        renew: bool,
+        ages: &LeaseAges,
+        awake: u64,
+    ) {
+        if renew {
+            self.heard(lease, ages, awake);
+        }
+        self.decider.replies.ask(asker, BarrierRequest::Lease(lease));
+    }
+
+    /// A lease's owner gave a sign of life: its time begins anew.
+    pub(in crate::member) fn heard(&mut self, lease: LeaseId, ages: &LeaseAges, awake: u64) {
+        if self.background.is_ending(lease) {
+            return;
+        }
+        self.decider.deadlines.fill_one(self.decider.working.state(), ages, lease);
+        if self.decider.deadlines.renew(lease, awake) {
+            self.checkpoints.heard(self.decider.working.state(), lease);
+        }
+    }
+
+    /// Whether there is a lease whose time is counted.
+    pub(in crate::member) fn keeps_leases(&self) -> bool {
+        !self.decider.deadlines.is_empty()
+    }
+
+    /// Whether the ensemble may be founded. The founding ends the mark of a restore, so it waits for the entry with the
+    /// first revision.
+    pub(in crate::member) fn is_ready_to_found(&self) -> bool {
+        !self.decider.replies.holds_reads() || self.decider.settled().is_some()
+    }
+
+    /// Begins a turn: expires leases, writes their checkpoints, and compacts the history.
+    ///
+    /// The disks of all voters have room for `disk_bytes` of history.
+    pub(in crate::member) fn upkeep(&mut self, context: &mut DecisionContext<'_>, disk_bytes: u64) {
+        self.follow_level(context);
+        self.expire(context);
+        self.checkpoint(context);
+        self.history.bound_history(&mut self.decider, &self.background, context, disk_bytes);
+    }
+
+    /// Lets the working state use the formats and tables of the feature level.
+    fn follow_level(&mut self, context: &DecisionContext<'_>) {
+        self.decider.working.mark_formats(context.level.formats(), context.now.unix_milliseconds);
+        self.newest_mut().enable_tables(|table| context.level.tables.contains(&table));
+    }
+
+    /// Decides what waits, as far as one entry and the bounds allow.
+    pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
+        self.follow_level(context);
+        self.restore_leases(context);
+        if !self.decider.gathers(context.limits, context.now) {
+            self.decide_some(context, false);
+        }
+    }
+
+    /// Decides requests in their turns: all of them, or only the urgent ones.
+    fn decide_some(&mut self, context: &mut DecisionContext<'_>, urgent_only: bool) {
+        let protocols = context.protocols;
+        let limits = context.limits;
+        let steps = self.decider.working.state().history_steps();
+        while self.decider.working.takes_more(limits)
+            && self.decider.working.state().history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
+            && self.spent < limits.step_rows as u64
+            && self.decider.pipeline.has_room(limits)
+        {
+            let next = self.decider.backlog.next_protocol(|protocol, is_urgent| {
+                (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
+            });
+            let mut request = match next.and_then(|protocol| self.decider.backlog.pop_of(protocol)) {
+                Some(Next::Decide(request)) => request,
+                Some(Next::Refuse(asker)) => {
+                    self.decider.replies.decline(asker, LeaderResponse::Declined(Decline::StreamBroken));
+                    continue;
+                }
+                None => break,
+            };
+            request.began.get_or_insert(context.now.nanoseconds);
+            self.decider.report.requests += u64::from(!request.is_begun());
+            match protocols.find(request.protocol) {
+                Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
+                None => {
+                    let decline = Decline::UnknownProtocol(request.protocol);
+                    self.decider.replies.decline(request.asker, LeaderResponse::Declined(decline));
+                }
+            }
+        }
+    }
+
+    /// Decides a task, or hands it to the background if it costs too much.
+    fn decide_one(&mut self, context: &mut DecisionContext<'_>, protocol: &Arc<dyn Protocol>, task: Task) {
+        let limits = context.limits;
+        let id = protocol.id();
+        let (origin, source, expiry) = match &task {
+            Task::Request(request) => (request.asker.member, Some(request.source()), None),
+            Task::Expiry(lease, is_renewed) => {
+                let is_first_step =
+                    self.decider.working.state().lease(*lease).is_some_and(|lease| lease.ttl_milliseconds > 0);
+                let led_milliseconds = self.decider.deadlines.led_milliseconds(context.awake);
+                (NodeId(0), None, is_first_step.then_some(Expiry { led_milliseconds, is_renewed: *is_renewed }))
+            }
+        };
+        let is_exclusive = protocol.writes_other_tables();
+        let call = Call {
+            context: Context { random: context.random.next(), origin, term: self.term.0, expiry },
+            unix_milliseconds: context.now.unix_milliseconds,
+            limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
+            deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
+        };
+        let is_near = source.is_some() && is_near(context, protocol.as_ref(), self.decider.working.state());
+        let before = is_near.then(|| self.decider.working.state().clone());
+        let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits);
+        // A deletion is counted before it is made, so an interrupted call has counted more than it did.
+        let cost = work.cost().min(call.limit);
+        self.spent += cost;
+        self.decider.report.of(id).cost += cost;
+        match decided {
+            Ok(decided) if !decided.is_postponed => {
+                self.decider.conclude(context, protocol.as_ref(), task, decided, before, None);
+            }
+            Err(Interruption::Panic(message)) => {
+                self.decider.undo(context);
+                self.decider.panicked(context, id, task, message);
+            }
+            postponed => {
+                self.decider.undo(context);
+                let deleted = postponed.ok().and_then(|decided| decided.delta);
+                let most = SHORT_DELETION_TURNS * limits.deleted_per_turn as u64;
+                let is_short =
+                    deleted.is_some_and(|delta| self.decider.working.state().unnamed_deletions(&delta, most) <= most);
+                if let Task::Request(request) = &task
+                    && !request.is_urgent
+                {
+                    self.expire_before_background(context, protocol, request.arrived);
+                }
+                self.background.decide_in_background(
+                    &mut self.decider,
+                    context,
+                    Arc::clone(protocol),
+                    task,
+                    call,
+                    is_short,
+                );
+            }
+        }
+        self.decider.backlog.charge(id, source, cost);
+    }
+
+    /// Whether a protocol may have a decision now. Its bytes in the log delay all protocols, so they are bounded.
+    fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
+        let uncommitted =
+            self.decider.pipeline.uncommitted().of(protocol) + self.decider.working.uncommitted().of(protocol);
+        let has_room = uncommitted < limits.protocol_window_bytes() && !self.decider.pipeline.waits_for_disk();
+        (is_urgent || has_room) && !self.background.waits_for_background(&self.decider, protocol, protocols)
+    }
+
+    /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
+    /// them. A turn begins here.
+    pub(in crate::member) fn expire(&mut self, context: &mut DecisionContext<'_>) {
+        let protocols = context.protocols;
+        let limits = context.limits;
+        self.spent = 0;
+        if self.decider.working.is_sealed() && !self.background.has_branch() {
+            self.decider.working.drop_savepoint();
+        }
+        self.background.go_on(&mut self.decider, context);
+        self.decider.deadlines.fill(self.decider.working.state(), context.lease_ages);
+        if self.decider.deadlines.is_due(context.awake) {
+            // The sign of life of an owner may be a request that waits.
+            self.decide_some(context, true);
+            self.spent = 0;
+        }
+        if !self.decider.working.takes_more(limits) || !self.decider.pipeline.has_room(limits) {
+            return;
+        }
+        let mut spent = Tally::default();
+        let mut arrivals = BTreeMap::new();
+        for (id, is_renewed, deadline) in self.decider.deadlines.take_due(context.awake, Self::EXPIRIES_PER_TURN) {
+            let Some(&Lease { owner, ttl_milliseconds, .. }) = self.decider.working.state().lease(id) else { continue };
+            let Some(protocol) = protocols.find(ProtocolId(owner)) else {
+                // Of a protocol that this version does not have; the next leader may.
+                self.decider.retry_expiry(context, id, is_renewed);
+                continue;
+            };
+            // A logged renewal looks like any other request.
+            let may_be_renewed = ttl_milliseconds > 0
+                && protocol.lease_renewal() == LeaseRenewal::Logged
+                && arrivals
+                    .entry(owner)
+                    .or_insert_with(|| self.decider.backlog.first_arrival(protocol.id()))
+                    .is_some_and(|arrived| came_in_time(context, arrived, deadline));
+            if may_be_renewed || !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
+                self.decider.deadlines.defer(id, ttl_milliseconds, deadline, context.awake);
+                self.decider.deadlines.restore_renewed(id, is_renewed);
+            } else if spent.of(protocol.id()) < limits.step_rows && self.decider.working.takes_more(limits) {
+                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
+                spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
+            } else {
+                self.decider.deadlines.ran_out(id, ttl_milliseconds, deadline, context.awake);
+                self.decider.deadlines.restore_renewed(id, is_renewed);
+            }
+        }
+    }
+
+    /// Ends one step's worth of a protocol's overdue leases, before its next request goes to the background. Otherwise a row of long
+    /// requests would keep them for ever. Leases with keep-alives stay, because these may wait behind that request.
+    fn expire_before_background(
+        &mut self,
+        context: &mut DecisionContext<'_>,
+        protocol: &Arc<dyn Protocol>,
+        arrived: u64,
+    ) {
+        if protocol.lease_renewal() != LeaseRenewal::Logged {
+            return;
+        }
+        let limits = context.limits;
+        let owner = protocol.id();
+        let most = self.spent.saturating_add(limits.step_rows as u64);
+        let arrived = self.decider.backlog.first_arrival(owner).map_or(arrived, |first| first.min(arrived));
+        for (id, is_renewed, deadline) in self.decider.deadlines.overdue(context.awake).collect::<Vec<_>>() {
+            if self.spent >= most
+                || !self.decider.working.takes_more(limits)
+                || self.background.waits_for_background(&self.decider, owner, context.protocols)
+            {
+                break;
+            }
+            if !came_in_time(context, arrived, deadline)
+                && self.decider.working.state().lease(id).is_some_and(|lease| lease.owner == owner.0)
+            {
+                self.decider.deadlines.forget(id);
+                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
+            }
+        }
+    }
+
+    /// A member has connected, perhaps after a restart. The log tells it the time of the leases.
+    pub(in crate::member) fn refresh_checkpoints(&mut self) {
+        self.checkpoints.refresh();
+    }
+
+    /// Lets the log know what is left of silent leases.
+    fn checkpoint(&mut self, context: &DecisionContext<'_>) {
+        let unix_milliseconds = context.now.unix_milliseconds;
+        let delta = self.checkpoints.write(
+            self.decider.working.state_mut(),
+            &self.decider.deadlines,
+            context.lease_ages,
+            context.awake,
+            unix_milliseconds,
+        );
+        self.decider.note(delta, context.awake);
+    }
+
+    /// Lets the log know of leases whose owners were heard again, whether there is room or not: the answers to them
+    /// rest on the entry that this becomes.
+    fn restore_leases(&mut self, context: &DecisionContext<'_>) {
+        let delta = self.checkpoints.restore(self.decider.working.state_mut(), context.now.unix_milliseconds);
+        self.decider.note(delta, context.awake);
+    }
+
+    /// Closes the turn: hands over what to ask of Raft for it, if anything. To be called until it gives nothing, each
+    /// time after what it gave was done. While Raft accepts no proposals what was decided waits, and all that rests on it: a
+    /// lease may run out in the very turn that begins to hand leadership over.
+    pub(super) fn want(&mut self, accepts: bool, tag: Tag) -> Option<RaftRequest> {
+        if !self.decider.working.is_sealed() {
+            return accepts.then(|| RaftRequest::Propose(self.decider.working.seal()));
+        }
+        let owes = |lease| self.checkpoints.owes(lease) || self.background.is_ending(lease);
+        self.decider
+            .replies
+            .begin_barrier(tag, self.decider.pipeline.last_index(), owes)
+            .then_some(RaftRequest::Barrier(tag))
+    }
+
+    /// See [`super::replies::Replies::proven`].
+    pub(in crate::member) fn proven(&mut self, tag: Tag, index: Index, ages: &LeaseAges, awake: u64) -> Vec<Response> {
+        let owes = |lease| self.checkpoints.owes(lease) || self.background.is_ending(lease);
+        let remaining = |lease| {
+            self.decider.deadlines.fill_one(self.decider.working.state(), ages, lease);
+            self.decider.deadlines.remaining(lease, awake)
+        };
+        self.decider.replies.proven(&mut self.decider.pipeline, tag, index, owes, remaining)
+    }
+
+    /// Leadership is over. What was never proposed is declined; what is in flight is nobody's knowledge now.
+    pub(in crate::member) fn resign(self, discarded: &mut Vec<State>) -> Vec<Response> {
+        let decline = |asker| (asker, LeaderResponse::Declined(Decline::NotLeader));
+        let mut told = self.decider.replies.resign();
+        told.extend(self.background.requesters().map(decline));
+        discarded.extend(self.background.abandon());
+        told.extend(self.decider.backlog.into_requesters().map(decline));
+        told
+    }
+
+    /// Whether there is something to decide and room for it.
+    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: u64) -> bool {
+        let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
+        let has_requests = self.decider.backlog.is_ready(is_open) && !self.decider.gathers(limits, now);
+        let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
+        self.background.has_background_work() || (waits && self.decider.pipeline.has_room(limits))
+    }
+
+    fn leases_are_due(&self, awake: u64) -> bool {
+        self.decider.deadlines.is_filling() || self.decider.deadlines.is_due(awake)
+    }
+
+    /// What the turns have left for the member, since this was last asked.
+    pub(super) fn take_report(&mut self) -> Report {
+        std::mem::take(&mut self.decider.report)
+    }
+
+    /// See [`Decider::settled`].
+    pub(in crate::member) fn settled(&self) -> Option<&State> {
+        self.decider.settled()
+    }
+
+    /// See [`Decider::begin_history`].
+    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
+        self.decider.begin_history(formats, now, awake);
+    }
+
+    /// See [`Decider::gathers_until`].
+    pub(in crate::member) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
+        self.decider.gathers_until(limits, now)
+    }
+
+    /// See [`Decider::proposed`].
+    pub(super) fn proposed(&mut self, index: Index, bytes: usize, now: Now) {
+        self.decider.proposed(index, bytes, now);
+    }
+
+    /// See [`Pipeline::committed`].
+    pub(in crate::member) fn committed(&mut self, index: Index, now: Now) -> Option<(State, Vec<Response>)> {
+        self.decider.pipeline.committed(index, now)
+    }
+
+    /// See [`Pipeline::throttle`].
+    pub(in crate::member) fn throttle(&mut self, is_disk_behind: bool) {
+        self.decider.pipeline.throttle(is_disk_behind);
+    }
+
+    /// See [`super::replies::Replies::unproven`].
+    pub(in crate::member) fn unproven(&mut self, tag: Tag) -> Vec<Response> {
+        self.decider.replies.unproven(tag)
+    }
+
+    /// See [`super::replies::Replies::release_reads`].
+    pub(super) fn release_reads(&mut self) {
+        self.decider.replies.release_reads();
+    }
+
+    /// See [`super::replies::Replies::take_declined`].
+    pub(super) fn take_declined(&mut self) -> Vec<Response> {
+        self.decider.replies.take_declined()
+    }
+
+    /// See [`super::replies::Replies::take_refused`].
+    pub(super) fn take_refused(&mut self) -> RefusedHere {
+        self.decider.replies.take_refused()
+    }
+
+    /// See [`super::replies::Replies::times_mut`].
+    pub(in crate::member) fn times_mut(&mut self) -> &mut EntryTimes {
+        self.decider.replies.times_mut()
+    }
+
+    /// See [`BackgroundQueue::has_branch`].
+    pub(in crate::member) fn has_branch(&self) -> bool {
+        self.background.has_branch()
+    }
+
+    /// See [`BackgroundQueue::job_done`].
+    pub(in crate::member) fn job_done(&mut self, result: Box<JobResult>) {
+        self.background.job_done(result);
+    }
+
+    /// See [`BackgroundQueue::announced`].
+    pub(super) fn announced(&mut self, after: u64, followers: BTreeSet<NodeId>) {
+        self.background.announced(after, followers);
+    }
+
+    /// See [`BackgroundQueue::branched`].
+    pub(in crate::member) fn branched(&mut self, follower: NodeId, after: Option<u64>) {
+        self.background.branched(follower, after);
+    }
+}
+
+/// Whether a request arrived before a deadline that has passed. The two times are of different clocks, so their ages are compared.
+fn came_in_time(context: &DecisionContext<'_>, arrived: u64, deadline: u64) -> bool {
+    context.now.nanoseconds.saturating_sub(arrived) > context.awake.saturating_sub(deadline)
+}

@@ -1,0 +1,365 @@
+//! Decisions that are atomic and take long. Their own protocol waits for them, and the others go on.
+//!
+//! 1. A [`Job`] decides on a copy of the state, on another thread. The copy may be at a revision ahead, which is then reserved.
+//! 2. Every member applies the delta to a [`Branch`], a bounded part in each turn. The leader announces it to the others.
+//! 3. The leader advances to the reserved revision, merges the branch, and proposes the delta. The others merge it at the commit.
+//!
+//! The first attempt reserves nothing, so revisions have no gap unless another protocol writes. If one takes the revision, the next
+//! attempt reserves more. The others wait only at the end of the last attempt's revisions.
+//!
+//! Invariant: **nothing rests on such a decision before step 3**. A leader that goes earlier leaves nothing of it. It may not know
+//! what was asked for.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft::NodeId;
+use state::{Branch, LeaseId, State};
+
+use super::context::DecisionContext;
+use super::decision::{Decider, too_large};
+use crate::containment::Interruption;
+use crate::member::apply::batch::takes_long;
+use crate::member::common::job::{Call, Decided, Job, JobResult, Task};
+use crate::member::common::request::Requester;
+use crate::{Protocol, ProtocolId};
+
+/// Attempts at which the other protocols may take the revision of a decision.
+const ATTEMPTS: u32 = 3;
+/// Each attempt reserves so many times the revisions of the one before, or of what the others used meanwhile.
+const GROWTH: u64 = 16;
+/// The fewest revisions that are reserved, if any are.
+const RESERVED_MIN: u64 = 1024;
+/// Steps that one decision may cost in all, which is about a minute. A decision that never ends fails there.
+const MOST_STEPS: u64 = 1 << 15;
+
+/// A decision that waits for the background, or is under way there. Only the first of them is under way.
+struct Background {
+    protocol: Arc<dyn Protocol>,
+    task: Task,
+    call: Call,
+    /// Attempts that are left after this one. Without any, the others wait rather than take its revision.
+    attempts: u32,
+    /// How far the copy is ahead of the working state when the job starts.
+    reserved: u64,
+    /// The revision of the copy.
+    revision: u64,
+    /// The working state from which the job's copy was taken.
+    base: Option<State>,
+    stage: Stage,
+}
+
+enum Stage {
+    Waiting,
+    /// The number of the job.
+    Deciding(u64),
+    Decided(Box<JobResult>),
+    Applying(Box<Applying>),
+}
+
+struct Applying {
+    decided: Decided,
+    /// None if the decision changes nothing.
+    branch: Option<Branch>,
+    /// Whether the delta takes long to apply, and is announced.
+    is_long: bool,
+    /// When it began and when the branch was whole, in nanoseconds awake.
+    began: u64,
+    whole_at: Option<u64>,
+    /// The entry after which the followers begin, and those that have not finished.
+    followers: (u64, BTreeSet<NodeId>),
+}
+
+impl Background {
+    /// Who waits for it and may ask again.
+    fn asker(&self) -> Option<Requester> {
+        match &self.task {
+            Task::Request(request) if !request.is_begun() => Some(request.asker),
+            _ => None,
+        }
+    }
+
+    /// The copy of the state that it changed.
+    fn abandon(self) -> Option<State> {
+        match self.stage {
+            Stage::Applying(applying) => applying.branch.map(Branch::abandon),
+            _ => None,
+        }
+    }
+}
+
+/// The background decisions in order: at most one request and one expiry of each protocol.
+#[derive(Default)]
+pub(super) struct BackgroundQueue {
+    queue: VecDeque<Background>,
+}
+
+impl BackgroundQueue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Takes a task of which the working state has nothing. `is_short`: the others simply wait for it.
+    pub(super) fn decide_in_background(
+        &mut self,
+        decider: &mut Decider,
+        context: &mut DecisionContext<'_>,
+        protocol: Arc<dyn Protocol>,
+        task: Task,
+        call: Call,
+        is_short: bool,
+    ) {
+        decider.report.of(protocol.id()).background += 1;
+        let call = Call { limit: (context.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
+        let attempts = if is_short || !context.may_reserve { 0 } else { ATTEMPTS };
+        let stage = Stage::Waiting;
+        self.queue.push_back(Background {
+            protocol,
+            task,
+            call,
+            attempts,
+            reserved: 0,
+            revision: 0,
+            base: None,
+            stage,
+        });
+        self.start_job(decider, context);
+    }
+
+    /// Whether a decision in the background keeps this protocol waiting.
+    pub(super) fn waits_for_background(
+        &self,
+        decider: &Decider,
+        protocol: ProtocolId,
+        protocols: &[Arc<dyn Protocol>],
+    ) -> bool {
+        let Some(first) = self.queue.front() else { return false };
+        let has_no_revision = first.attempts == 0
+            && !matches!(first.stage, Stage::Waiting)
+            && decider.working.state().revision() >= first.revision;
+        has_no_revision
+            || self.queue.iter().any(|decision| decision.protocol.id() == protocol)
+            || protocols.iter().any(|known| known.id() == protocol && known.writes_other_tables())
+    }
+
+    /// Whether it is decided, but not written down yet, that this lease ran out.
+    pub(super) fn is_ending(&self, lease: LeaseId) -> bool {
+        self.queue.iter().any(|decision| matches!(decision.task, Task::Expiry(ending, _) if ending == lease))
+    }
+
+    /// Whether a branch rests on the working state, whose history must therefore stay as it is.
+    pub(super) fn has_branch(&self) -> bool {
+        self.applying().is_some()
+    }
+
+    /// Whether the next turn gets on with the decision under way.
+    pub(super) fn has_background_work(&self) -> bool {
+        self.queue.front().is_some_and(|first| match &first.stage {
+            Stage::Waiting | Stage::Decided(_) => true,
+            Stage::Deciding(_) => false,
+            Stage::Applying(applying) => applying.whole_at.is_none() || applying.followers.1.is_empty(),
+        })
+    }
+
+    /// A job has ended.
+    pub(super) fn job_done(&mut self, result: Box<JobResult>) {
+        if let Some(first) = self.queue.front_mut()
+            && matches!(first.stage, Stage::Deciding(number) if number == result.number)
+        {
+            first.stage = Stage::Decided(result);
+        }
+    }
+
+    /// These followers were told to apply the delta after the entry `after`.
+    pub(super) fn announced(&mut self, after: u64, followers: BTreeSet<NodeId>) {
+        if let Some(applying) = self.applying_mut() {
+            applying.followers = (after, followers);
+        }
+    }
+
+    /// A follower has applied the delta that was announced for `after`. `None`: the follower is gone.
+    pub(super) fn branched(&mut self, follower: NodeId, after: Option<u64>) {
+        if let Some(applying) = self.applying_mut()
+            && after.is_none_or(|after| after == applying.followers.0)
+        {
+            applying.followers.1.remove(&follower);
+        }
+    }
+
+    /// Goes on with the decision under way, as far as one turn should.
+    pub(super) fn go_on(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
+        self.start_job(decider, context);
+        let Some(mut first) = self.queue.pop_front() else { return };
+        let applying = match std::mem::replace(&mut first.stage, Stage::Waiting) {
+            Stage::Decided(result) => self.begin_to_apply(decider, context, first, *result),
+            Stage::Applying(applying) => Some((first, applying)),
+            stage @ (Stage::Waiting | Stage::Deciding(_)) => {
+                return self.queue.push_front(Background { stage, ..first });
+            }
+        };
+        let Some((mut first, mut applying)) = applying else { return };
+        if let Some(branch) = applying.branch.take_if(|_| decider.working.state().revision() > first.revision) {
+            give_up_branch(decider, branch.abandon(), applying.is_long);
+            return self.reserve_more(decider, first);
+        }
+        let most = context.limits.deleted_per_turn.max(1) as u64;
+        if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
+            let whole_at = *applying.whole_at.get_or_insert(context.awake);
+            // A slow follower delays only its own clients. No follower is waited for while all protocols wait.
+            let others_wait = first.attempts == 0 && decider.working.state().revision() >= first.revision;
+            if others_wait || context.awake - whole_at > (whole_at - applying.began).max(context.timeout) {
+                applying.followers.1.clear();
+            }
+            if applying.followers.1.is_empty()
+                && decider.report.announcement.is_none()
+                && decider.working.takes_more(context.limits)
+            {
+                return self.merge(decider, context, first, *applying);
+            }
+        }
+        first.stage = Stage::Applying(applying);
+        self.queue.push_front(first);
+    }
+
+    fn start_job(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
+        let Some(first) = self.queue.front_mut().filter(|first| matches!(first.stage, Stage::Waiting)) else {
+            return;
+        };
+        first.revision = decider.working.state().revision().saturating_add(first.reserved);
+        first.base = Some(decider.working.state().clone());
+        let number = context.random.next();
+        first.stage = Stage::Deciding(number);
+        decider.report.job = Some(Job {
+            number,
+            protocol: Arc::clone(&first.protocol),
+            task: first.task.clone(),
+            state: decider.working.state().at_revision(first.revision),
+            call: first.call,
+            limits: *context.limits,
+        });
+    }
+
+    /// Gives the decision back unless it ends here.
+    fn begin_to_apply(
+        &mut self,
+        decider: &mut Decider,
+        context: &DecisionContext<'_>,
+        first: Background,
+        result: JobResult,
+    ) -> Option<(Background, Box<Applying>)> {
+        let id = first.protocol.id();
+        decider.report.of(id).cost += result.work.cost();
+        let decided = match result.decided {
+            Ok(decided) => decided,
+            Err(interruption) => {
+                let message = match interruption {
+                    Interruption::Panic(message) => message,
+                    Interruption::OverBudget => format!("the decision costs more than {} rows", first.call.limit),
+                };
+                decider.panicked(context, id, first.task, message);
+                return None;
+            }
+        };
+        if let Some(decline) = too_large(context, &first.task, &decided) {
+            decider.decline(context, first.task, decline);
+            return None;
+        }
+        if decided.delta.is_some() && decider.working.state().revision() > first.revision {
+            self.reserve_more(decider, first);
+            return None;
+        }
+        let base = first.base.as_ref().expect("a job has a state");
+        let fits = |delta: &&Bytes| has_same_owners(delta, base, decider.working.state());
+        let branch =
+            decided.delta.iter().find(fits).and_then(|delta| Branch::new(decider.working.state(), delta.clone()).ok());
+        if decided.delta.is_some() && branch.is_none() {
+            self.decide_again(first);
+            return None;
+        }
+        // A rollback of another decision must leave the very same tables.
+        decider.working.save();
+        let is_long = takes_long(decider.working.state(), decided.delta.as_deref().into_iter(), context.limits);
+        decider.report.announcement = decided.delta.clone().filter(|_| is_long);
+        let followers = (0, BTreeSet::new());
+        Some((first, Box::new(Applying { decided, branch, is_long, began: context.awake, whole_at: None, followers })))
+    }
+
+    /// The decision is the last one of its entry, because a rollback would apply it once more.
+    fn merge(&mut self, decider: &mut Decider, context: &DecisionContext<'_>, first: Background, applying: Applying) {
+        let before = decider.working.state().clone();
+        let is_long = applying.is_long;
+        let mut transaction = decider.working.state_mut().begin(context.now.unix_milliseconds);
+        let has_advanced = transaction.advance(first.revision).is_ok();
+        let advance = transaction.finish();
+        let merged = applying.branch.map_or(Ok(()), |branch| branch.merge(decider.working.state_mut()));
+        if merged.is_err() || !has_advanced {
+            decider.working.roll_back_to(before);
+            merged.err().into_iter().for_each(|copy| give_up_branch(decider, *copy, is_long));
+            return self.decide_again(first);
+        }
+        let deltas = decider.working.delta_count();
+        let merged = decider.working.state().clone();
+        decider.conclude(context, first.protocol.as_ref(), first.task, applying.decided, Some(before), advance);
+        if decider.working.delta_count() > deltas {
+            decider.working.close();
+        } else {
+            give_up_branch(decider, merged, is_long);
+        }
+    }
+
+    /// Another protocol took the revision.
+    fn reserve_more(&mut self, decider: &Decider, first: Background) {
+        let used = first.reserved + (decider.working.state().revision() - first.revision);
+        let attempts = first.attempts.saturating_sub(1);
+        let reserved = used.saturating_mul(GROWTH).max(RESERVED_MIN);
+        self.queue.push_front(Background { attempts, reserved, stage: Stage::Waiting, ..first });
+    }
+
+    /// Another decision changed what this one rests on, such as a lease of the same ID. The others wait for the next attempt.
+    fn decide_again(&mut self, first: Background) {
+        self.queue.push_front(Background { attempts: 0, reserved: 0, stage: Stage::Waiting, ..first });
+    }
+
+    fn applying(&self) -> Option<&Applying> {
+        match &self.queue.front()?.stage {
+            Stage::Applying(applying) => Some(applying),
+            _ => None,
+        }
+    }
+
+    fn applying_mut(&mut self) -> Option<&mut Applying> {
+        match &mut self.queue.front_mut()?.stage {
+            Stage::Applying(applying) => Some(applying),
+            _ => None,
+        }
+    }
+
+    /// The requesters that may repeat their requests with another leader.
+    pub(super) fn requesters(&self) -> impl Iterator<Item = Requester> {
+        self.queue.iter().filter_map(Background::asker)
+    }
+
+    /// Drops all decisions, and returns the copies of the state that they changed.
+    pub(super) fn abandon(self) -> impl Iterator<Item = State> {
+        self.queue.into_iter().filter_map(Background::abandon)
+    }
+}
+
+/// Whether each lease that a delta grants is as free or as taken as when it was decided.
+fn has_same_owners(delta: &[u8], base: &State, state: &State) -> bool {
+    let owner = |state: &State, lease| state.lease(lease).map(|lease| lease.owner);
+    let delta = state::Delta::decode(delta).expect("a delta that was just encoded is well formed");
+    delta.edits().map_while(Result::ok).all(|edit| match edit {
+        state::Edit::Grant { lease, .. } => owner(base, lease) == owner(state, lease),
+        _ => true,
+    })
+}
+
+/// The followers drop their branches too, when no delta at all is announced.
+fn give_up_branch(decider: &mut Decider, copy: State, is_long: bool) {
+    if is_long {
+        decider.report.discarded.push(copy);
+        decider.report.announcement = Some(Bytes::new());
+    }
+}

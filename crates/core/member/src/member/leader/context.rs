@@ -1,0 +1,63 @@
+//! The inputs of the leader's decisions that come from other rooms.
+
+use raft::NodeId;
+use state::State;
+
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::random::Random;
+use crate::member::leases::ages::LeaseAges;
+use crate::member::membership::state::MembershipState;
+use crate::member::storage::disk_space::LowSpace;
+use crate::release::{BACKGROUND_VERSION, FeatureLevel};
+use crate::{Limits, Now, Protocols};
+
+/// Everything a decision may depend on besides the state.
+pub(in crate::member) struct DecisionContext<'a> {
+    pub(super) protocols: &'a Protocols,
+    pub(super) limits: &'a Limits,
+    /// The state that is committed and applied.
+    pub(super) committed: &'a State,
+    pub(super) lease_ages: &'a LeaseAges,
+    /// The feature level in force.
+    pub(super) level: &'a FeatureLevel,
+    /// What stands against growth beside the quota.
+    pub(super) scarce: Option<LowSpace>,
+    /// This member.
+    pub(super) own: NodeId,
+    /// Whether all members take a revision that was reserved ahead.
+    pub(super) may_reserve: bool,
+    /// How long a follower that applies an announced delta is waited for at least, in nanoseconds.
+    pub(super) timeout: u64,
+    pub(super) now: Now,
+    pub(super) awake: u64,
+    pub(super) random: &'a mut Random,
+}
+
+impl<'a> DecisionContext<'a> {
+    pub(in crate::member) fn new(
+        environment: &'a Environment,
+        machine: &'a StateMachine,
+        lease_ages: &'a LeaseAges,
+        membership_state: &'a MembershipState,
+        random: &'a mut Random,
+        scarce: Option<LowSpace>,
+        now: Now,
+    ) -> DecisionContext<'a> {
+        let level = membership_state.level();
+        DecisionContext {
+            protocols: &environment.protocols,
+            limits: &environment.options.limits,
+            committed: machine.state(),
+            lease_ages,
+            level,
+            scarce,
+            own: environment.options.id,
+            may_reserve: level.version >= BACKGROUND_VERSION,
+            timeout: environment.options.pacing().election_max,
+            now,
+            awake: environment.clock.awake(),
+            random,
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The outcome of one decision: its delta joins the next entry and its reply is queued, or it is rolled back.
+
+use bytes::Bytes;
+use raft::Index;
+use state::{Delta, Edit, Formats, LeaseId, State};
+
+use super::context::DecisionContext;
+use super::pipeline::Pipeline;
+use super::replies::Replies;
+use super::report::Report;
+use super::verdict::stands_against;
+use super::working::WorkingState;
+use crate::containment::holds;
+use crate::member::common::backlog::Backlog;
+use crate::member::common::job::{Decided, Task};
+use crate::member::common::request::Request;
+use crate::member::leases::deadlines::Deadlines;
+use crate::message::{Decline, LeaderResponse};
+use crate::{Limits, Now, Protocol, ProtocolId, Step};
+
+/// A lease whose end failed is tried again after its own time, but not before so many milliseconds.
+const RETRY_MILLISECONDS: u64 = 1_000;
+
+/// The parts that a decision changes, whether it ran on the core thread or in the background.
+pub(super) struct Decider {
+    pub(super) working: WorkingState,
+    pub(super) pipeline: Pipeline,
+    pub(super) replies: Replies,
+    pub(super) deadlines: Deadlines,
+    pub(super) backlog: Backlog,
+    pub(super) report: Report,
+}
+
+impl Decider {
+    pub(super) fn new(working: State, pipeline: Pipeline, backlog: Backlog, awake: u64) -> Decider {
+        Decider {
+            working: WorkingState::new(working),
+            pipeline,
+            replies: Replies::default(),
+            deadlines: Deadlines::of_new_leader(awake),
+            backlog,
+            report: Report::default(),
+        }
+    }
+
+    /// Puts a decision that the working state has into the turn, behind `advance`, unless something stands against it. `before` is
+    /// the state to go back to if the quota might.
+    pub(super) fn conclude(
+        &mut self,
+        context: &DecisionContext<'_>,
+        protocol: &dyn Protocol,
+        task: Task,
+        decided: Decided,
+        before: Option<State>,
+        advance: Option<Bytes>,
+    ) {
+        if let (Task::Request(request), Some(before)) = (&task, before)
+            && let Some(refusal) =
+                stands_against(context, protocol, &before, self.working.state(), decided.delta.as_ref())
+            && !holds(protocol.id(), || protocol.is_essential(&request.bytes))
+        {
+            self.working.roll_back_to(before);
+            return self.replies.refuse(request, refusal);
+        }
+        if let Some(decline) = too_large(context, &task, &decided) {
+            self.undo(context);
+            return self.decline(context, task, decline);
+        }
+        self.note(advance, context.awake);
+        self.working.count(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
+        let is_idle = matches!(task, Task::Expiry(..)) && decided.delta.as_deref().is_some_and(has_one_edit);
+        let going = self.note(decided.delta, context.awake);
+        match (task, decided.step) {
+            (Task::Request(request), Some(Step::Done(reply))) => self.replies.reply(&request, reply, going),
+            (Task::Request(request), Some(Step::More(cursor))) => {
+                self.report.of(protocol.id()).steps += 1;
+                self.backlog.resume(Request { cursor, ..request });
+            }
+            (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
+            (Task::Expiry(lease, is_renewed), _) => match self.working.state().lease(lease) {
+                None => self.report.of(protocol.id()).expired += 1,
+                // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
+                Some(left) if left.ttl_milliseconds == 0 && is_idle => {
+                    self.deadlines.defer(lease, 0, context.awake, context.awake);
+                }
+                // The protocol left it no time, and is asked again. Or it did not end it.
+                Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
+                Some(_) => self.retry_expiry(context, lease, is_renewed),
+            },
+        }
+    }
+
+    /// A protocol's code panicked, and what it wrote is rolled back.
+    pub(super) fn panicked(
+        &mut self,
+        context: &DecisionContext<'_>,
+        protocol: ProtocolId,
+        task: Task,
+        message: String,
+    ) {
+        self.report.of(protocol).panics += 1;
+        self.report.panics.insert(protocol, message);
+        self.decline(context, task, Decline::Panicked);
+    }
+
+    /// Ends a task of which the working state has nothing but earlier steps.
+    pub(super) fn decline(&mut self, context: &DecisionContext<'_>, task: Task, decline: Decline) {
+        match task {
+            Task::Request(request) => {
+                self.replies.decline(request.asker, LeaderResponse::Declined(decline).after_steps(request.is_begun()));
+            }
+            Task::Expiry(lease, is_renewed) => self.retry_expiry(context, lease, is_renewed),
+        }
+    }
+
+    pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId, is_renewed: bool) {
+        if let Some(lease) = self.working.state().lease(id) {
+            self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
+            self.deadlines.restore_renewed(id, is_renewed);
+        }
+    }
+
+    /// Rolls back the transaction that ran last.
+    pub(super) fn undo(&mut self, context: &DecisionContext<'_>) {
+        self.working.undo(self.pipeline.last_state().unwrap_or(context.committed));
+    }
+
+    /// Puts a finished transaction into the turn, and takes note of the leases it began and ended. Gives one that it left no time
+    /// but some rows: those go by and by.
+    pub(super) fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
+        let delta = delta?;
+        let mut timeless = None;
+        let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
+        for edit in decoded.edits() {
+            match edit.expect("a delta that was just encoded is well formed") {
+                Edit::Grant { lease, ttl_milliseconds, .. } => {
+                    self.deadlines.granted(lease, ttl_milliseconds, awake);
+                    timeless = Some(lease).filter(|_| ttl_milliseconds == 0);
+                }
+                Edit::Revoke { lease } => {
+                    self.deadlines.forget(lease);
+                    self.replies.revoked(lease);
+                }
+                _ => {}
+            }
+        }
+        self.working.push(delta);
+        timeless.filter(|&lease| self.working.state().lease_row_count(lease) > 0)
+    }
+
+    /// Puts the sealed entry in flight, after Raft has appended it at `index`.
+    pub(super) fn proposed(&mut self, index: Index, bytes: usize, now: Now) {
+        let responses = self.replies.for_entry(index, now);
+        let (state, by_protocol) = self.working.proposed();
+        self.pipeline.push(index, state, responses, bytes, by_protocol, now);
+    }
+
+    /// The working state, if nothing is decided that is not committed.
+    pub(super) fn settled(&self) -> Option<&State> {
+        (self.pipeline.is_empty() && self.working.is_sealed()).then_some(self.working.state())
+    }
+
+    /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of
+    /// each tree node that it changes. Below `entries_in_flight`, no request waits. Over a long distance, pacing ends the wait sooner.
+    pub(super) fn gathers(&self, limits: &Limits, now: Now) -> bool {
+        self.pipeline.len() >= limits.entries_in_flight
+            && self.working.is_sealed()
+            && self.backlog.bytes() < limits.entry_bytes / 4
+            && self.pipeline.pacing().next_entry_at().is_none_or(|at| now.nanoseconds < at)
+    }
+
+    /// The future time at which requests that gather get their entry without a commit, in nanoseconds.
+    pub(super) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
+        self.pipeline
+            .pacing()
+            .next_entry_at()
+            .filter(|_| self.gathers(limits, now) && self.backlog.is_ready(|_, _| true))
+    }
+
+    /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.
+    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
+        let revision = self.working.state().revision();
+        let changed = self.working.state().time_milliseconds();
+        let first = crate::restored::first_revision(revision, changed, now.unix_milliseconds);
+        self.working.mark_formats(formats, now.unix_milliseconds);
+        let mut transaction = self.working.state_mut().begin(now.unix_milliseconds);
+        // A state near the last possible revision stays where it is.
+        if first > revision && transaction.advance(first).is_ok() {
+            transaction.compact(first).expect("the state has just reached this revision");
+        }
+        let delta = transaction.finish();
+        self.note(delta, awake);
+        self.replies.hold_reads();
+    }
+}
+
+/// Whether the change does not fit an entry, or the reply does not fit the connection to the member that asked.
+pub(super) fn too_large(context: &DecisionContext<'_>, task: &Task, decided: &Decided) -> Option<Decline> {
+    let exceeds = |bytes: usize, limit: usize| {
+        (bytes > limit).then_some(Decline::TooLarge { bytes: bytes as u64, limit: limit as u64 })
+    };
+    let reply = match (task, &decided.step) {
+        (Task::Request(request), Some(Step::Done(reply))) if request.asker.member != context.own => reply.len(),
+        _ => 0,
+    };
+    exceeds(decided.delta.as_ref().map_or(0, Bytes::len), context.limits.change_bytes)
+        .or_else(|| exceeds(reply, context.limits.peer_queue_bytes))
+}
+
+fn has_one_edit(delta: &[u8]) -> bool {
+    Delta::decode(delta).is_ok_and(|delta| delta.edits().nth(1).is_none())
+}

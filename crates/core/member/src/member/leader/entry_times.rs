@@ -1,0 +1,87 @@
+//! Times of the leader's entries, from their first request to their commit. It knows nothing of what an entry changes.
+
+use std::collections::VecDeque;
+
+use raft::{Index, Ticket};
+
+use crate::EntryTrace;
+use crate::member::common::request::{Request, Response};
+
+/// The entries in flight, the oldest first.
+#[derive(Default)]
+pub(in crate::member) struct EntryTimes {
+    /// The earliest arrival and the earliest first step of the requests that the next entry answers.
+    next: Option<(u64, u64)>,
+    in_flight: VecDeque<Timed>,
+}
+
+struct Timed {
+    trace: EntryTrace,
+    /// The write that holds the entry.
+    ticket: Option<Ticket>,
+    is_turn_over: bool,
+}
+
+impl EntryTimes {
+    /// The next entry answers this request.
+    pub(super) fn decided(&mut self, request: &Request) {
+        let own = (request.arrived, request.began.unwrap_or(request.arrived));
+        self.next = Some(self.next.map_or(own, |next| (next.0.min(own.0), next.1.min(own.1))));
+    }
+
+    /// The requests so far changed nothing, and get no entry.
+    pub(super) fn skip(&mut self) {
+        self.next = None;
+    }
+
+    pub(super) fn proposed(&mut self, index: Index, now: u64) {
+        let (arrived, began) = self.next.take().unwrap_or((now, now));
+        let trace = EntryTrace { index: index.0, arrived, began, proposed: now, ..EntryTrace::default() };
+        self.in_flight.push_back(Timed { trace, ticket: None, is_turn_over: false });
+    }
+
+    /// Time stands still within a turn. Without this call, a long turn would count as the disk's time.
+    pub(in crate::member) fn turn_ended(&mut self, now: u64) {
+        for entry in self.in_flight.iter_mut().rev().take_while(|entry| !entry.is_turn_over) {
+            entry.trace.proposed = now;
+            entry.is_turn_over = true;
+        }
+    }
+
+    /// This write holds all entries that no earlier write has.
+    pub(in crate::member) fn began_to_write(&mut self, ticket: Ticket) {
+        for entry in self.in_flight.iter_mut().rev().take_while(|entry| entry.ticket.is_none()) {
+            entry.ticket = Some(ticket);
+        }
+    }
+
+    /// This write and all before it are durable.
+    pub(in crate::member) fn written(&mut self, ticket: Ticket, now: u64) {
+        let unwritten = self.in_flight.iter_mut().rev().take_while(|entry| entry.trace.written.is_none());
+        for entry in unwritten.filter(|entry| entry.ticket.is_some_and(|own| own <= ticket)) {
+            entry.trace.written = Some(now);
+        }
+    }
+
+    /// The trace of an entry that is committed `now`, if it has responses and took `threshold` nanoseconds or more.
+    pub(in crate::member) fn committed(
+        &mut self,
+        index: Index,
+        responses: &[Response],
+        now: u64,
+        threshold: u64,
+    ) -> Option<EntryTrace> {
+        let mut trace = self.in_flight.pop_front_if(|entry| entry.trace.index == index.0)?.trace;
+        if responses.is_empty() || now.saturating_sub(trace.arrived) < threshold {
+            return None;
+        }
+        trace.committed = now;
+        for (asker, _) in responses {
+            match trace.requests.iter_mut().find(|(member, ..)| *member == asker.member) {
+                Some((_, first, last)) => (*first, *last) = (asker.number.min(*first), asker.number.max(*last)),
+                None => trace.requests.push((asker.member, asker.number, asker.number)),
+            }
+        }
+        Some(trace)
+    }
+}

@@ -1,0 +1,278 @@
+//! The leader: decides requests on a working state, proposes the changes as log entries, and releases the responses.
+//!
+//! A leader is *active* while it decides requests. A member that Raft has elected is not active while it applies a long
+//! log (`warm_up`), or after it has given up its state for a repair.
+//!
+//! This room may import `common`, `peers`, `leases`, `apply`, `consensus`, `membership` and `storage`. It sees only the
+//! members that forward requests, never their clients.
+
+pub(super) mod active;
+mod background;
+pub(super) mod context;
+mod decision;
+mod entry_times;
+mod history;
+mod pacing;
+mod pipeline;
+mod quota;
+mod replies;
+mod report;
+mod stats;
+mod verdict;
+mod warm_up;
+mod working;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use raft::{Index, Input, NodeId, Role};
+use state::{LeaseId, State};
+
+use self::active::{LeaderState, RaftRequest};
+use self::context::DecisionContext;
+use self::stats::Stats;
+use self::warm_up::{WarmUp, short_tail};
+use crate::clock::MILLISECOND;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::job::JobResult;
+use crate::member::common::request::{Request, Response};
+use crate::member::consensus::Consensus;
+use crate::member::leases::ages::LeaseAges;
+use crate::member::membership::state::MembershipState;
+use crate::member::peers::Connections;
+use crate::roster::Roster;
+use crate::{Counters, DiaryKind, Now, PeerMessage, ProtocolId, ProtocolWork, restored};
+
+/// The leader's side of a member, in every role.
+///
+/// Invariant: `active` exists only while the soft state, as last drained, is leader of the same term.
+#[derive(Default)]
+pub(super) struct Leader {
+    active: Option<LeaderState>,
+    warm_up: WarmUp,
+    /// When requests that gather get their entry unless a commit comes first, in nanoseconds.
+    gathers_until: Option<u64>,
+    stats: Stats,
+    /// Only the counters of a leader's work are used.
+    counters: Counters,
+    /// Bytes of the log that were applied to new working states.
+    replayed: u64,
+}
+
+impl Leader {
+    pub(super) fn is_active(&self) -> bool {
+        self.active.is_some()
+    }
+
+    pub(super) fn active(&self) -> Option<&LeaderState> {
+        self.active.as_ref()
+    }
+
+    pub(super) fn active_mut(&mut self) -> Option<&mut LeaderState> {
+        self.active.as_mut()
+    }
+
+    pub(super) fn gathers_until(&self) -> Option<u64> {
+        self.gathers_until
+    }
+
+    pub(super) fn counters(&self) -> Counters {
+        self.counters
+    }
+
+    pub(super) fn replayed(&self) -> u64 {
+        self.replayed
+    }
+
+    /// See [`Stats::work`].
+    pub(super) fn work(&self) -> &BTreeMap<ProtocolId, ProtocolWork> {
+        self.stats.work()
+    }
+
+    /// See [`WarmUp::will_lead`].
+    pub(super) fn will_lead(&self, consensus: &Consensus, term: u64) -> bool {
+        self.warm_up.will_lead(consensus, term)
+    }
+
+    /// See [`WarmUp::keep_for_later`].
+    pub(super) fn keep_for_later(&mut self, environment: &Environment, request: Request) {
+        self.warm_up.keep_for_later(environment, request);
+    }
+
+    /// See [`WarmUp::end`].
+    #[must_use]
+    pub(super) fn end_warm_up(&mut self) -> Vec<Response> {
+        self.warm_up.end()
+    }
+
+    /// Begins to lead as soon as what is left to apply of its log is little enough for this turn.
+    pub(super) fn start(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        lease_ages: &mut LeaseAges,
+        membership_state: &MembershipState,
+        now: Now,
+    ) {
+        assert!(consensus.soft_state().role == Role::Leader, "only an elected member starts to lead");
+        assert!(!self.is_active(), "an active leader does not start again");
+        let Some((tail, weight)) = short_tail(environment, consensus, machine) else {
+            return self.warm_up.begin(environment, consensus, machine, now);
+        };
+        self.replayed += weight as u64;
+        let (since, backlog) = self.warm_up.finish();
+        lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()));
+        match LeaderState::new(consensus.soft_state().term, machine.state(), tail, environment.clock.awake(), backlog) {
+            Ok(mut leading) => {
+                if restored::is_marked(&Roster::of(consensus.raft().membership())) {
+                    leading.begin_history(membership_state.level().formats(), now, environment.clock.awake());
+                }
+                self.active = Some(leading);
+            }
+            Err(why) => return environment.fail(DiaryKind::Fatal, why),
+        }
+        if let Some(since) = since {
+            let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
+            environment.diary.note(DiaryKind::Readiness, format!("log applied after {took} ms, serving"));
+        }
+    }
+
+    /// Stops deciding. Returns the responses to the requests that were never proposed.
+    #[must_use]
+    pub(super) fn resign(&mut self, environment: &mut Environment) -> Vec<Response> {
+        self.active.take().map_or_else(Vec::new, |leading| leading.resign(&mut environment.effects.discarded))
+    }
+
+    /// Drops the deadline of the previous turn.
+    pub(super) fn begin_turn(&mut self) {
+        self.gathers_until = None;
+    }
+
+    /// See [`LeaderState::upkeep`].
+    pub(super) fn upkeep(&mut self, context: &mut DecisionContext<'_>, disk_bytes: u64) {
+        self.active.as_mut().expect("only an active leader expires leases").upkeep(context, disk_bytes);
+    }
+
+    /// Decides the waiting requests that fit one entry.
+    pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
+        let leading = self.active.as_mut().expect("only an active leader decides");
+        leading.decide(context);
+        let refused = leading.take_refused();
+        self.counters.over_quota += refused.over_quota;
+        self.counters.no_space += refused.no_space;
+    }
+
+    /// Passes the next entry or read barrier to Raft. Returns false if there is none.
+    #[must_use]
+    pub(super) fn propose(&mut self, consensus: &mut Consensus, now: Now, may_decide: bool) -> bool {
+        let leading = self.active.as_mut().expect("only an active leader proposes");
+        if may_decide {
+            leading.release_reads();
+        }
+        let tag = consensus.new_tag();
+        match leading.want(consensus.raft().accepts_proposals(), tag) {
+            Some(RaftRequest::Propose(batch)) => {
+                let bytes = batch.bytes().len();
+                let last = consensus.raft().last().index;
+                consensus.step(Input::Propose(tag, batch));
+                let index = consensus.raft().last().index;
+                assert!(index == last.next(), "a core that accepts proposals appends them");
+                self.counters.proposed += 1;
+                leading.proposed(index, bytes, now);
+            }
+            Some(RaftRequest::Barrier(tag)) => consensus.step(Input::ReadIndex(tag)),
+            None => return false,
+        }
+        true
+    }
+
+    /// Emits the effects of the decisions, and schedules the next turn. Returns the responses to declined requests.
+    #[must_use]
+    pub(super) fn finish_turn(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        now: Now,
+        may_decide: bool,
+    ) -> Vec<Response> {
+        self.take_report(environment, consensus, connections);
+        let leading = self.active.as_mut().expect("only an active leader has a turn to finish");
+        let declined = leading.take_declined();
+        let more =
+            leading.has_work(&environment.protocols, &environment.options.limits, now, environment.clock.awake());
+        self.gathers_until = leading.gathers_until(&environment.options.limits, now);
+        environment.hurried = more && may_decide && consensus.raft().accepts_proposals();
+        declined
+    }
+
+    /// Carries out and counts what the leader's turns have left.
+    fn take_report(&mut self, environment: &mut Environment, consensus: &Consensus, connections: &Connections) {
+        let Some(leading) = &mut self.active else { return };
+        let report = leading.take_report();
+        self.counters.prepared += report.requests;
+        self.stats.record(environment, &report);
+        environment.effects.jobs.extend(report.job);
+        environment.effects.discarded.extend(report.discarded);
+        if let Some(delta) = report.announcement {
+            self.announce(environment, consensus, connections, &delta);
+        }
+    }
+
+    /// Tells the followers of a delta that this leader will propose. It waits a bounded time for them.
+    fn announce(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        delta: &Bytes,
+    ) {
+        let after = consensus.raft().last().index.0;
+        let followers: BTreeSet<NodeId> =
+            connections.connected().iter().copied().filter(|peer| connections.is_recent(*peer)).collect();
+        let messages = followers.iter().map(|peer| (*peer, PeerMessage::Announce { after, delta: delta.clone() }));
+        environment.effects.send.extend(messages);
+        if let Some(leading) = &mut self.active {
+            leading.announced(after, followers);
+        }
+    }
+
+    /// Takes the state after a committed entry and the responses that waited for it, if the entry was in flight.
+    ///
+    /// An entry that took at least `threshold` nanoseconds leaves a trace.
+    #[must_use]
+    pub(super) fn committed(
+        &mut self,
+        environment: &mut Environment,
+        index: Index,
+        now: Now,
+        threshold: u64,
+    ) -> Option<(State, Vec<Response>)> {
+        let leading = self.active.as_mut()?;
+        let (state, responses) = leading.committed(index, now)?;
+        let trace = leading.times_mut().committed(index, &responses, now.nanoseconds, threshold);
+        environment.effects.entry_traces.extend(trace);
+        Some((state, responses))
+    }
+
+    pub(super) fn touched_here(&mut self, environment: &Environment, lease_ages: &LeaseAges, leases: &[LeaseId]) {
+        if let Some(leading) = &mut self.active {
+            for &lease in leases {
+                leading.heard(lease, lease_ages, environment.clock.awake());
+            }
+        }
+    }
+
+    /// A decision in the background has ended.
+    pub(super) fn job_done(&mut self, result: Box<JobResult>) {
+        if let Some(leading) = &mut self.active {
+            leading.job_done(result);
+        }
+    }
+
+    pub(super) fn note_late_heartbeat(&mut self) {
+        self.counters.late_heartbeats += 1;
+    }
+}

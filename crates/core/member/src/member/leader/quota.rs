@@ -1,0 +1,147 @@
+//! The quota: what makes the state grow is refused above the hard mark, and people are warned above the soft one.
+//!
+//! What does not make it grow is always let through: deletions, ends of leases, compaction, and replacing a row by one that
+//! is no larger. So there is nothing to disarm: as soon as something was deleted, writes go on by themselves.
+//!
+//! A protocol may always grow to its reserve, a sixteenth of the hard mark, so the state can pass the mark by the reserves. It never
+//! grows beyond its own `NAME.quota_bytes`.
+//!
+//! The numbers in a row get wider when it is written again. Some stand in the value, where they look like data. So a request that adds no
+//! row may add [`HEADER_BYTES`] for each row that it puts, until the state passes the mark by that much for all its rows.
+//! That allowance is at most a quarter of the mark: tiny rows would otherwise multiply it.
+//!
+//! It knows bytes, and nothing of what they are for.
+
+use bytes::Bytes;
+use state::{Delta, Edit, State, TableSpec};
+
+use super::context::DecisionContext;
+use crate::member::storage::disk_space::LowSpace;
+use crate::{Protocol, ProtocolId, bytes_used};
+
+/// New rows of one request for which [`is_near`] leaves room. A request with more may pass the quota once, by their overhead.
+const ROWS_PER_REQUEST: u64 = 16 * 1024;
+
+/// The bytes that [`Protocol::cache_tables`] may always hold.
+const CACHE_BYTES: u64 = 256 << 10;
+
+/// A change that would make the state grow, and what stands against it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct OverQuota {
+    /// Bytes that the state, or the protocol's part of it, would have grown to.
+    pub(super) bytes: u64,
+    /// `quota.hard_bytes`, or `NAME.quota_bytes`.
+    pub(super) limit: u64,
+}
+
+/// Whether one request of this protocol might be refused for lack of room, so that the state before it should be kept.
+pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
+    let limits = context.limits;
+    // What a request changes is bounded by its delta, which holds every row that it puts.
+    let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
+    let is_near_own = |id: ProtocolId, limit: u64| {
+        protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
+    };
+    context.scarce.is_some()
+        || may_pass(limits.counted_bytes(state) + ROWS_PER_REQUEST * limits.quota_row_bytes, limits.quota_hard_bytes)
+        || limits
+            .protocol_quotas
+            .iter()
+            .any(|quota| quota.bytes.is_some_and(|limit| is_near_own(quota.protocol, limit)))
+}
+
+/// Lets the change from one state to the other through, unless a protocol grows beyond what it may hold. An import counts for the
+/// protocols whose tables it writes.
+pub(super) fn admit(
+    context: &DecisionContext<'_>,
+    protocol: &dyn Protocol,
+    before: &State,
+    after: &State,
+    delta: Option<&Bytes>,
+) -> Result<(), OverQuota> {
+    if protocol.writes_other_tables() {
+        context.protocols.iter().try_for_each(|owner| admit_growth(context, owner.as_ref(), before, after, delta))
+    } else {
+        admit_growth(context, protocol, before, after, delta)
+    }
+}
+
+fn admit_growth(
+    context: &DecisionContext<'_>,
+    owner: &dyn Protocol,
+    before: &State,
+    after: &State,
+    delta: Option<&Bytes>,
+) -> Result<(), OverQuota> {
+    let own = used(after, owner);
+    let grown = own.saturating_sub(used(before, owner));
+    let overhead = |state: &State, protocol: &dyn Protocol| context.limits.row_overhead(state, protocol.tables());
+    if (grown == 0 && overhead(after, owner) <= overhead(before, owner)) || fills_only_cache(owner, before, after) {
+        return Ok(());
+    }
+    let is_rewritten = |bytes: u64, limit: u64, tables: &[TableSpec]| {
+        let allowance = (HEADER_BYTES * rows_in(after, tables) as u64).min(limit / 4);
+        rows(after) <= rows(before)
+            && bytes <= limit + limit / 64 + allowance.max(HEADER_BYTES)
+            && (grown <= HEADER_BYTES || grown <= HEADER_BYTES * puts(delta))
+    };
+    if let Some(limit) = context.limits.quota_bytes_of(owner.id())
+        && grown > 0
+        && own > limit
+        && !is_rewritten(own, limit, owner.tables())
+    {
+        return Err(OverQuota { bytes: own, limit });
+    }
+    let bytes = context.limits.counted_bytes(after);
+    let limit = context.limits.quota_hard_bytes;
+    let reserve = context.limits.quota_reserve_bytes();
+    if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.limits.counted_bytes(before) {
+        return Ok(());
+    }
+    let others = context.protocols.iter().filter(|other| other.id() != owner.id());
+    let in_reserves: u64 =
+        others.map(|other| (used(after, other.as_ref()) + overhead(after, other.as_ref())).min(reserve)).sum();
+    if is_rewritten(bytes - in_reserves, limit, after.specs()) { Ok(()) } else { Err(OverQuota { bytes, limit }) }
+}
+
+/// Whether only the protocol's cache has grown, and is still small.
+fn fills_only_cache(owner: &dyn Protocol, before: &State, after: &State) -> bool {
+    let cache = owner.cache_tables();
+    let cached_bytes = |state: &State| cache.iter().map(|table| state.table_bytes(*table)).sum::<u64>();
+    let cached_rows = |state: &State| cache.iter().map(|table| state.len(*table)).sum::<usize>();
+    let other_bytes = |state: &State| used(state, owner) - cached_bytes(state);
+    let other_rows = |state: &State| rows_in(state, owner.tables()) - cached_rows(state);
+    (cached_bytes(before) + 1..=CACHE_BYTES).contains(&cached_bytes(after))
+        && other_bytes(after) <= other_bytes(before)
+        && other_rows(after) <= other_rows(before)
+}
+
+/// The number of rows that a delta puts, without the records of decisions.
+fn puts(delta: Option<&Bytes>) -> u64 {
+    let Some(Ok(delta)) = delta.map(|bytes| Delta::decode(bytes)) else { return 0 };
+    delta.edits().filter(|edit| matches!(edit, Ok(Edit::Put { table, .. }) if !table.is_decision_table())).count()
+        as u64
+}
+
+fn used(state: &State, protocol: &dyn Protocol) -> u64 {
+    bytes_used(state, protocol.id(), protocol.tables())
+}
+
+/// The same for a disk that is full: nothing grows; and while it is strict, what does not make the state smaller may not
+/// put anything either.
+pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts: bool) -> bool {
+    let grown = after.bytes().saturating_sub(before.bytes());
+    let rewritten = grown == 0 || (grown <= HEADER_BYTES && rows(after) <= rows(before));
+    if scarce.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
+}
+
+/// What the numbers of one row take at most, beside its value.
+const HEADER_BYTES: u64 = 32;
+
+fn rows(state: &State) -> usize {
+    rows_in(state, state.specs())
+}
+
+fn rows_in(state: &State, tables: &[TableSpec]) -> usize {
+    tables.iter().filter(|table| !table.id.is_decision_table()).map(|table| state.len(table.id)).sum()
+}

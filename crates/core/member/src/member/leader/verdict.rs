@@ -1,0 +1,83 @@
+//! Verdict on one request: the protocol's reply, or a refusal by the quota or a full disk. It may not know how a decision is reached.
+
+use bytes::Bytes;
+use raft::Index;
+use state::{Delta, Edit, State};
+
+use super::context::DecisionContext;
+use super::quota::{OverQuota, admit, admit_scarce};
+use crate::Protocol;
+use crate::member::common::request::{Requester, Response};
+use crate::member::storage::disk_space::LowSpace;
+use crate::message::LeaderResponse;
+
+/// A protocol's decision that waits until its reply may be sent.
+pub(super) struct Verdict {
+    pub(super) asker: Requester,
+    pub(super) decision: Decision,
+    /// A part of what it says is done by an earlier entry, so nobody may ask for it again.
+    pub(super) is_begun: bool,
+}
+
+pub(super) enum Decision {
+    /// The protocol's reply.
+    Reply(Bytes),
+    /// Why it may not be.
+    Refused(Growth),
+}
+
+/// What stands against a request that makes the state grow.
+#[derive(Clone, Copy)]
+pub(super) enum Growth {
+    OverQuota(OverQuota),
+    NoSpace(LowSpace),
+}
+
+/// How many requests were refused.
+#[derive(Clone, Copy, Default)]
+pub(super) struct RefusedHere {
+    /// The quota stood against them.
+    pub(super) over_quota: u64,
+    /// A full disk did.
+    pub(super) no_space: u64,
+}
+
+impl Verdict {
+    /// What is told once the last entry that the decision saw or made is known.
+    pub(super) fn resting_on(self, index: Index) -> Response {
+        let index = index.0;
+        let is_unfinished = self.is_begun && matches!(self.decision, Decision::Refused(_));
+        let outcome = match self.decision {
+            Decision::Reply(reply) => LeaderResponse::Decided { index, reply },
+            Decision::Refused(Growth::OverQuota(OverQuota { bytes, limit })) => {
+                LeaderResponse::OverQuota { index, bytes, limit }
+            }
+            Decision::Refused(Growth::NoSpace(LowSpace { bytes_left, reserve_bytes })) => {
+                LeaderResponse::NoSpace { index, bytes_left, reserve_bytes }
+            }
+        };
+        (self.asker, outcome.after_steps(is_unfinished))
+    }
+}
+
+/// What stands against a change from one state to the other, if anything does.
+pub(super) fn stands_against(
+    context: &DecisionContext<'_>,
+    protocol: &dyn Protocol,
+    before: &State,
+    after: &State,
+    delta: Option<&Bytes>,
+) -> Option<Growth> {
+    if let Err(refusal) = admit(context, protocol, before, after, delta) {
+        return Some(Growth::OverQuota(refusal));
+    }
+    let puts = || {
+        let delta = Delta::decode(delta?).ok()?;
+        Some(delta.edits().any(|edit| match edit {
+            Ok(Edit::Put { table, .. }) => !table.is_decision_table(),
+            edit => matches!(edit, Ok(Edit::Place { .. } | Edit::Grant { .. })),
+        }))
+    };
+    let refused = |scarce: &LowSpace| !admit_scarce(*scarce, before, after, puts().unwrap_or(false));
+    context.scarce.filter(refused).map(Growth::NoSpace)
+}

@@ -1,0 +1,142 @@
+//! The leader's working state, and the deltas that its next log entry will hold.
+
+use bytes::Bytes;
+use state::{Formats, State};
+
+use super::report::Tally;
+use crate::{Batch, Limits, ProtocolId};
+
+/// The state on which the leader decides.
+///
+/// Invariant: between two decisions, `state` is the committed state plus every entry of the log plus `deltas`.
+pub(super) struct WorkingState {
+    state: State,
+    /// The changes since the last entry was proposed.
+    deltas: Vec<Bytes>,
+    bytes: usize,
+    /// Nothing more is to be decided before the deltas become an entry.
+    is_closed: bool,
+    /// Bytes of each protocol in `deltas`.
+    uncommitted: Tally,
+    /// A state for rollbacks, and the number of deltas that it includes.
+    savepoint: Option<(State, usize)>,
+}
+
+impl WorkingState {
+    pub(super) fn new(state: State) -> WorkingState {
+        WorkingState {
+            state,
+            deltas: Vec::new(),
+            bytes: 0,
+            is_closed: false,
+            uncommitted: Tally::default(),
+            savepoint: None,
+        }
+    }
+
+    pub(super) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(super) fn uncommitted(&self) -> &Tally {
+        &self.uncommitted
+    }
+
+    /// The caller must push the delta of each transaction, or roll the transaction back.
+    pub(super) fn state_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
+
+    /// Whether every delta is in an entry.
+    pub(super) fn is_sealed(&self) -> bool {
+        self.deltas.is_empty()
+    }
+
+    pub(super) fn delta_count(&self) -> usize {
+        self.deltas.len()
+    }
+
+    /// Whether another decision may go into the entry in the making.
+    pub(super) fn takes_more(&self, limits: &Limits) -> bool {
+        !self.is_closed && self.bytes < limits.entry_bytes
+    }
+
+    /// Writes down that newer formats are in use from here on.
+    pub(super) fn mark_formats(&mut self, formats: Formats, unix_milliseconds: u64) {
+        // Asked again every turn, so that the mark is only put off.
+        if self.state.formats() == formats || self.is_closed {
+            return;
+        }
+        self.state.write_as(formats);
+        let mut transaction = self.state.begin(unix_milliseconds);
+        transaction.mark();
+        self.deltas.extend(transaction.finish());
+        self.save();
+    }
+
+    /// Adds the delta of a finished transaction to the next entry.
+    pub(super) fn push(&mut self, delta: Bytes) {
+        self.bytes += delta.len();
+        self.deltas.push(delta);
+    }
+
+    /// Charges bytes of the next entry to a protocol.
+    pub(super) fn count(&mut self, protocol: ProtocolId, bytes: usize) {
+        self.uncommitted.add(protocol, bytes);
+    }
+
+    /// Admits no further decision to the next entry.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// Lets rollbacks go back to the working state as it is now.
+    pub(super) fn save(&mut self) {
+        self.savepoint = Some((self.state.clone(), self.deltas.len()));
+    }
+
+    pub(super) fn drop_savepoint(&mut self) {
+        self.savepoint = None;
+    }
+
+    /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
+    pub(super) fn undo(&mut self, last_entry: &State) {
+        let (state, has) = self.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
+        let undone = std::mem::replace(&mut self.state, state.clone());
+        // No delta enables a table, so the earlier state may not know of it.
+        self.state.enable_tables(|table| undone.may_write(table));
+        for earlier in &self.deltas[has..] {
+            self.state.apply(earlier).expect("what this turn decided applies to what it was decided on");
+        }
+        // The next rollback in this turn does not repeat these.
+        self.save();
+    }
+
+    /// Rolls back to a copy of the state that was taken after the last delta was pushed.
+    pub(super) fn roll_back_to(&mut self, before: State) {
+        self.state = before;
+    }
+
+    /// Turns the deltas into the body of an entry.
+    pub(super) fn seal(&mut self) -> Batch {
+        assert!(!self.is_sealed(), "an entry has at least one delta");
+        let batch = Batch::seal(&self.deltas);
+        self.deltas.clear();
+        batch
+    }
+
+    /// Starts the next entry. Returns the state after the sealed entry, and that entry's bytes by protocol.
+    pub(super) fn proposed(&mut self) -> (State, Tally) {
+        assert!(self.is_sealed(), "nothing is decided between sealing and proposing an entry");
+        self.bytes = 0;
+        self.is_closed = false;
+        self.savepoint = None;
+        (self.state.clone(), std::mem::take(&mut self.uncommitted))
+    }
+
+    /// The state and its savepoint, for fault injection.
+    #[cfg(debug_assertions)]
+    pub(super) fn states_mut(&mut self) -> impl Iterator<Item = &mut State> {
+        std::iter::once(&mut self.state).chain(self.savepoint.as_mut().map(|(state, _)| state))
+    }
+}

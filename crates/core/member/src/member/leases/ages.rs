@@ -1,0 +1,218 @@
+//! Lease time across leaders: every member counts how long ago the log last spoke of a lease. It may not know what a lease holds.
+//!
+//! A lease is *tracked* if its next renewal must pass the log: it has a checkpoint, or its protocol renews only by grants. A new leader
+//! takes the age off a tracked lease. Any other lease gets its full TTL, and soon a checkpoint (see `checkpoints`).
+//!
+//! Invariant: **an age never exceeds the time since the leader wrote the entry.** It counts from the moment at which this member
+//! applied the entry or loaded its state, and only while a leader runs.
+//!
+//! A holder needs time to find a new leader, so each lease has a *grace*. Its *budget* is its remaining time plus its unused grace. Only
+//! a renewal refills the budget, so no number of leaders keeps a silent lease alive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::Term;
+use state::{Delta, Edit, Lease, LeaseId, State};
+
+use crate::clock::MILLISECOND;
+use crate::member::common::environment::Environment;
+use crate::{Batch, LeaseRenewal, Protocols};
+
+/// The grace of [`LeaseRenewal::Logged`]. Many such leases are meant to run out, so it is short.
+const LOGGED_GRACE_MILLISECONDS: u64 = 2_000;
+/// The grace of [`LeaseRenewal::Confirmed`]. It covers a client's timeout and its next connection.
+const CONFIRMED_GRACE_MILLISECONDS: u64 = 10_000;
+
+/// The time that a new leader gives a lease, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Inheritance {
+    pub(super) left: u64,
+    /// The grace that later leaders can still give.
+    pub(super) grace: u64,
+}
+
+/// The ages of the tracked leases in the committed state. Times are nanoseconds of the clock `led`.
+pub(in crate::member) struct LeaseAges {
+    /// By owner.
+    renewals: [LeaseRenewal; 256],
+    /// For how long this member has seen leaders run.
+    led: u64,
+    /// The term and the time awake of the last sign of a leader.
+    seen: Option<(Term, u64)>,
+    /// When the state was loaded. It counts for the tracked leases that `written` lacks.
+    loaded: u64,
+    /// When the last grant or checkpoint of a tracked lease was applied.
+    written: BTreeMap<LeaseId, u64>,
+    /// When this member last began to lead.
+    elected: u64,
+    /// The leases in the entries that were not applied then. They have no age.
+    unapplied: BTreeSet<LeaseId>,
+}
+
+impl LeaseAges {
+    pub(in crate::member) fn new(protocols: &Protocols) -> LeaseAges {
+        let mut renewals = [LeaseRenewal::Unconfirmed; 256];
+        protocols.iter().for_each(|protocol| renewals[usize::from(protocol.id().0)] = protocol.lease_renewal());
+        let written = BTreeMap::new();
+        let unapplied = BTreeSet::new();
+        LeaseAges { renewals, led: 0, seen: None, loaded: 0, written, elected: 0, unapplied }
+    }
+
+    /// The leader of this term runs. Of the time since its last sign, at most `timeout` nanoseconds count.
+    fn leader_runs(&mut self, term: Term, awake: u64, timeout: u64) {
+        if let Some((_, last)) = self.seen.replace((term, awake)).filter(|(before, _)| *before == term) {
+            self.led += awake.saturating_sub(last).min(timeout);
+        }
+    }
+
+    /// A reading of `led` that is not before the present. The next sign of the leader can add the time since its last one.
+    fn present(&self, awake: u64, timeout: u64) -> u64 {
+        self.led + self.seen.map_or(0, |(_, last)| awake.saturating_sub(last).min(timeout))
+    }
+
+    /// An entry that changes leases was applied, and gave this state.
+    pub(in crate::member) fn applied(&mut self, batch: &Batch, state: &State, awake: u64, timeout: u64) {
+        if state.lease_count() == 0 {
+            return self.written.clear();
+        }
+        for id in leases_in(batch) {
+            if state.lease(id).is_some_and(|lease| self.is_tracked(lease)) {
+                self.written.insert(id, self.present(awake, timeout));
+            } else {
+                self.written.remove(&id);
+            }
+        }
+    }
+
+    /// A snapshot replaced the state. It may hold any renewal up to now.
+    pub(in crate::member) fn state_replaced(&mut self) {
+        self.written.clear();
+        self.loaded = self.led;
+        self.seen = None;
+    }
+
+    /// This member begins to lead, with these entries behind its committed state.
+    pub(in crate::member) fn begin_to_lead<'a>(&mut self, tail: impl Iterator<Item = &'a Batch>) {
+        self.elected = self.led;
+        self.unapplied = tail.flat_map(leases_in).collect();
+    }
+
+    /// Whether the log learns of the lease's next renewal.
+    pub(super) fn is_tracked(&self, lease: &Lease) -> bool {
+        lease.remaining_milliseconds < lease.ttl_milliseconds
+            || self.renewals[usize::from(lease.owner)] == LeaseRenewal::Logged
+    }
+
+    /// Whether renewals are acknowledged before the log has them. Such a lease has no age, because a stalled log hides its renewals.
+    /// Only checkpoints use up its budget.
+    pub(super) fn is_unconfirmed(&self, lease: &Lease) -> bool {
+        self.renewals[usize::from(lease.owner)] == LeaseRenewal::Unconfirmed
+    }
+
+    /// The whole grace of a lease, in milliseconds.
+    pub(super) fn grace(&self, lease: &Lease) -> u64 {
+        lease.ttl_milliseconds.min(match self.renewals[usize::from(lease.owner)] {
+            LeaseRenewal::Logged => LOGGED_GRACE_MILLISECONDS,
+            LeaseRenewal::Confirmed => CONFIRMED_GRACE_MILLISECONDS,
+            // A lost touch that came in time has promised one more TTL.
+            LeaseRenewal::Unconfirmed => u64::MAX,
+        })
+    }
+
+    /// The budget that the log states, in milliseconds.
+    pub(super) fn logged_budget(&self, lease: &Lease) -> u64 {
+        let remaining = lease.remaining_milliseconds.min(lease.ttl_milliseconds);
+        remaining.saturating_add(remaining.min(self.grace(lease)))
+    }
+
+    /// The checkpoint that states this budget: the inverse of [`LeaseAges::logged_budget`]. It is never below the promised time,
+    /// which an older release takes it for.
+    pub(super) fn checkpoint_for(&self, lease: &Lease, budget: u64) -> u64 {
+        budget.saturating_sub(self.grace(lease)).max(budget.div_ceil(2))
+    }
+
+    /// The time of a lease at the moment at which this member began to lead.
+    pub(super) fn inherit(&self, id: LeaseId, lease: &Lease) -> Inheritance {
+        assert!(self.elected <= self.led, "the lease clock never runs backwards");
+        let has_age = self.is_tracked(lease) && !self.is_unconfirmed(lease) && !self.unapplied.contains(&id);
+        let written = if has_age { self.written.get(&id).copied().unwrap_or(self.loaded) } else { self.elected };
+        let budget = self.logged_budget(lease).saturating_sub(self.elected.saturating_sub(written) / MILLISECOND);
+        let grace = self.grace(lease);
+        let left = budget.saturating_sub(grace).max(budget.min(grace));
+        Inheritance { left, grace: budget - left }
+    }
+
+    /// The leader runs, so the leases grow older.
+    pub(in crate::member) fn count_lease_time(&mut self, environment: &Environment, term: Term) {
+        self.leader_runs(term, environment.clock.awake(), environment.options.pacing().election_max);
+    }
+}
+
+/// The leases whose time an entry changes.
+pub(in crate::member) fn leases_in(batch: &Batch) -> Vec<LeaseId> {
+    let mut leases = Vec::new();
+    for delta in batch.borrowed_deltas().filter_map(|delta| Delta::decode(delta).ok()) {
+        leases.extend(delta.edits().map_while(Result::ok).filter_map(|edit| match edit {
+            Edit::Grant { lease, .. } | Edit::Checkpoint { lease, .. } | Edit::Revoke { lease } => Some(lease),
+            _ => None,
+        }));
+    }
+    leases
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1000 * MILLISECOND;
+    const ID: LeaseId = LeaseId(1);
+
+    /// Ages for leases that are all renewed in this way.
+    pub(in crate::member) fn ages(renewal: LeaseRenewal) -> LeaseAges {
+        LeaseAges { renewals: [renewal; 256], ..LeaseAges::new(&Protocols::new(Vec::new())) }
+    }
+
+    #[test]
+    fn a_renewal_in_the_tail_or_in_a_snapshot_has_no_age() {
+        let mut state = State::new(&[]);
+        let mut transaction = state.begin(0);
+        transaction.grant(ID, 30_000, 1);
+        let grant = Batch::seal(&[transaction.finish().unwrap()]);
+        let left = |ages: &mut LeaseAges, tail: Option<&Batch>| {
+            ages.begin_to_lead(tail.into_iter());
+            ages.inherit(ID, state.lease(ID).unwrap()).left
+        };
+        let mut ages = ages(LeaseRenewal::Logged);
+        ages.leader_runs(Term(1), 0, SECOND);
+        ages.applied(&grant, &state, SECOND / 2, SECOND);
+        (1..=10).for_each(|second| ages.leader_runs(Term(1), second * SECOND, SECOND));
+        ages.leader_runs(Term(2), 100 * SECOND, SECOND);
+        assert_eq!(left(&mut ages, None), 20_500, "the time between two leaders does not count");
+        assert_eq!(left(&mut ages, Some(&grant)), 30_000);
+        ages.state_replaced();
+        assert_eq!(left(&mut ages, None), 30_000);
+    }
+
+    #[test]
+    fn a_stalled_log_takes_no_time_from_a_lease_whose_touches_it_may_hide() {
+        let mut ages = ages(LeaseRenewal::Unconfirmed);
+        (0..100).for_each(|second| ages.leader_runs(Term(1), second * SECOND, SECOND));
+        ages.begin_to_lead(std::iter::empty());
+        let lease = Lease { ttl_milliseconds: 10_000, remaining_milliseconds: 9_500, owner: 1 };
+        assert_eq!(ages.inherit(ID, &lease), Inheritance { left: 10_000, grace: 9_000 });
+    }
+
+    #[test]
+    fn a_checkpoint_keeps_the_budget_and_promises_an_older_release_enough() {
+        for renewal in [LeaseRenewal::Logged, LeaseRenewal::Confirmed, LeaseRenewal::Unconfirmed] {
+            let ages = ages(renewal);
+            let full = Lease { ttl_milliseconds: 30_000, remaining_milliseconds: 30_000, owner: 1 };
+            for budget in (0..ages.logged_budget(&full)).step_by(77) {
+                let lease = Lease { remaining_milliseconds: ages.checkpoint_for(&full, budget), ..full };
+                let Inheritance { left, grace } = ages.inherit(ID, &lease);
+                assert!((budget..=budget + 1).contains(&(left + grace)) && left <= 30_000, "{renewal:?} {budget}");
+                assert!(left.min(lease.remaining_milliseconds) + ages.grace(&full) >= budget, "{renewal:?} {budget}");
+            }
+        }
+    }
+}

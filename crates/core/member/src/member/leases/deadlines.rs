@@ -1,0 +1,403 @@
+//! Lease expiry: the leader's deadlines, and their renewal. It may not know what a lease holds.
+//!
+//! Keeping a lease alive is one write into a map: no log entry, no scan. The queue of deadlines is lazy: a lease
+//! that comes up and was heard since is queued again at its true deadline. So a lease is looked at once in the
+//! time that it was granted for, however often it is heard and however many there are. Whatever goes over many leases does
+//! so a bounded part at a time, so that a million of them delay no heartbeat.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use state::{Lease, LeaseId, State};
+
+use super::ages::{Inheritance, LeaseAges};
+use crate::clock::MILLISECOND;
+use crate::message::Remaining;
+
+/// Deadlines in nanoseconds of the awake clock, so that a member that stood still expires nobody.
+#[derive(Clone, Debug, Default)]
+pub(in crate::member) struct Deadlines {
+    leases: BTreeMap<LeaseId, Deadline>,
+    /// Every lease once, in order of the slots of time in which they may run out: the slot that its deadline names.
+    queue: BTreeSet<(u64, LeaseId)>,
+    /// The leases from earlier leaders that this one has not heard, each with its unused grace in milliseconds.
+    inherited: BTreeMap<LeaseId, u64>,
+    /// How many leases were looked at so far to see whether they ran out.
+    looks: u64,
+    /// A new leader does not know all leases yet.
+    filling: Option<Filling>,
+    /// When the leader was elected.
+    elected: u64,
+}
+
+/// How far a new leader is with taking over the leases, in order of their ids.
+#[derive(Clone, Copy, Debug)]
+struct Filling {
+    after: Option<LeaseId>,
+    /// Since when their time counts.
+    since: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Deadline {
+    at: u64,
+    time_to_live: u64,
+    /// The slot in the queue, and the bit [`RENEWED`]. A field for that bit would cost eight bytes for each lease.
+    slot_and_flag: u64,
+}
+
+/// The flag of a lease that this leader renewed. No slot reaches this bit.
+const RENEWED: u64 = 1 << 63;
+
+impl Deadline {
+    fn slot(self) -> u64 {
+        self.slot_and_flag & !RENEWED
+    }
+
+    fn is_renewed(self) -> bool {
+        self.slot_and_flag & RENEWED != 0
+    }
+}
+
+/// How many leases are taken over, or looked at to see whether they ran out, in one turn at most.
+const LOOKS: usize = 4096;
+/// Leases expire within one slot after their deadline, never before it.
+const SLOT: u64 = 32 * MILLISECOND;
+
+impl Deadlines {
+    /// A new leader gives every lease the time of [`LeaseAges::inherit`].
+    /// It takes them over by and by, with [`Deadlines::fill`].
+    pub(in crate::member) fn of_new_leader(awake: u64) -> Deadlines {
+        Deadlines { filling: Some(Filling { after: None, since: awake }), elected: awake, ..Deadlines::default() }
+    }
+
+    /// The time since the leader's election.
+    pub(in crate::member) fn led_milliseconds(&self, awake: u64) -> u64 {
+        awake.saturating_sub(self.elected) / MILLISECOND
+    }
+
+    /// Gives a lease that was taken out and put back the flag that [`Deadlines::take_due`] returned.
+    pub(in crate::member) fn restore_renewed(&mut self, lease: LeaseId, is_renewed: bool) {
+        if is_renewed && let Some(deadline) = self.leases.get_mut(&lease) {
+            deadline.slot_and_flag |= RENEWED;
+        }
+    }
+
+    /// Whether leases wait to be taken over.
+    pub(in crate::member) fn is_filling(&self) -> bool {
+        self.filling.is_some()
+    }
+
+    /// Takes over the next leases of a state.
+    pub(in crate::member) fn fill(&mut self, state: &State, ages: &LeaseAges) {
+        let Some(filling) = self.filling else { return };
+        let mut last = None;
+        for (id, lease) in state.leases_after(filling.after).take(LOOKS) {
+            self.take_over(ages, id, *lease, filling.since);
+            last = Some(id);
+        }
+        self.filling = last.map(|id| Filling { after: Some(id), ..filling });
+    }
+
+    /// Takes over a lease before its turn, if it waits for that.
+    pub(in crate::member) fn fill_one(&mut self, state: &State, ages: &LeaseAges, id: LeaseId) {
+        let Some(filling) = self.filling else { return };
+        if let Some(lease) = state.lease(id) {
+            self.take_over(ages, id, *lease, filling.since);
+        }
+    }
+
+    fn take_over(&mut self, ages: &LeaseAges, id: LeaseId, lease: Lease, since: u64) {
+        if self.leases.contains_key(&id) {
+            return;
+        }
+        let full = lease.ttl_milliseconds.saturating_mul(MILLISECOND);
+        let Inheritance { left, grace } = ages.inherit(id, &lease);
+        self.insert(id, full, since.saturating_add(left.saturating_mul(MILLISECOND)));
+        self.inherited.insert(id, grace);
+    }
+
+    /// A lease was granted just now.
+    pub(in crate::member) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
+        let time_to_live = ttl_milliseconds.saturating_mul(MILLISECOND);
+        self.inherited.remove(&lease);
+        // Granted anew, perhaps with another time: whatever was queued for it before no longer counts.
+        self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
+        if ttl_milliseconds == 0 {
+            // Its protocol ends it in steps. The next one is due in the next turn.
+            self.queue_at(lease, awake / SLOT);
+        }
+    }
+
+    /// The end of a lease failed. It is tried again after the lease's time, but at least `least_milliseconds`.
+    pub(in crate::member) fn postpone(
+        &mut self,
+        lease: LeaseId,
+        ttl_milliseconds: u64,
+        least_milliseconds: u64,
+        awake: u64,
+    ) {
+        let pause = ttl_milliseconds.max(least_milliseconds).saturating_mul(MILLISECOND);
+        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake.saturating_add(pause));
+    }
+
+    /// Whether the time of this lease is counted.
+    pub(in crate::member) fn knows(&self, lease: LeaseId) -> bool {
+        self.leases.contains_key(&lease)
+    }
+
+    /// A lease that was taken out as expired is not ended yet: it is due still, unless its owner is heard meanwhile.
+    pub(in crate::member) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
+        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), deadline);
+        self.queue_at(lease, awake / SLOT);
+    }
+
+    /// The same for a lease that the next turn cannot end either. It is due in the next slot.
+    pub(in crate::member) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
+        self.ran_out(lease, ttl_milliseconds, deadline, awake);
+        self.queue_at(lease, awake / SLOT + 1);
+    }
+
+    /// Its owner was heard: its time begins anew. False if there is no such lease.
+    pub(in crate::member) fn renew(&mut self, lease: LeaseId, awake: u64) -> bool {
+        let Some(deadline) = self.leases.get_mut(&lease) else { return false };
+        deadline.at = awake.saturating_add(deadline.time_to_live);
+        deadline.slot_and_flag |= RENEWED;
+        self.inherited.remove(&lease);
+        true
+    }
+
+    /// What is left of a lease.
+    pub(in crate::member) fn remaining(&self, lease: LeaseId, awake: u64) -> Option<Remaining> {
+        self.leases.get(&lease).map(|deadline| Remaining {
+            ttl_milliseconds: deadline.at.saturating_sub(awake) / MILLISECOND,
+            granted_milliseconds: deadline.time_to_live / MILLISECOND,
+        })
+    }
+
+    /// The unused grace of a lease from an earlier leader, in milliseconds. `None` once this leader has heard or granted it.
+    pub(super) fn inherited_grace(&self, lease: LeaseId) -> Option<u64> {
+        self.inherited.get(&lease).copied()
+    }
+
+    /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it, and its deadline.
+    pub(in crate::member) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool, u64)> {
+        let mut expired = Vec::new();
+        for _ in 0..LOOKS {
+            if expired.len() >= most || !self.is_due(awake) {
+                break;
+            }
+            let &(_, lease) = self.queue.first().expect("one is due");
+            self.looks += 1;
+            if self.leases[&lease].at > awake {
+                self.queue(lease);
+            } else {
+                expired.push((lease, self.leases[&lease].is_renewed(), self.leases[&lease].at));
+                self.forget(lease);
+            }
+        }
+        expired.sort_unstable();
+        expired
+    }
+
+    /// Leases whose time has run out, also [deferred](Deadlines::defer) ones, as [`Deadlines::take_due`] gives them. They stay.
+    pub(in crate::member) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool, u64)> {
+        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(LOOKS);
+        near.filter_map(move |&(_, lease)| {
+            let deadline = self.leases[&lease];
+            (deadline.at <= awake).then_some((lease, deadline.is_renewed(), deadline.at))
+        })
+    }
+
+    /// Whether there is no lease, not even one that is still to be taken over.
+    pub(in crate::member) fn is_empty(&self) -> bool {
+        self.leases.is_empty() && self.filling.is_none()
+    }
+
+    /// Whether a lease may have run out by now.
+    pub(in crate::member) fn is_due(&self, awake: u64) -> bool {
+        self.queue.first().is_some_and(|(slot, _)| slot.saturating_mul(SLOT) <= awake)
+    }
+
+    /// The lease is gone.
+    pub(in crate::member) fn forget(&mut self, lease: LeaseId) {
+        if let Some(deadline) = self.leases.remove(&lease) {
+            self.queue.remove(&(deadline.slot(), lease));
+        }
+        self.inherited.remove(&lease);
+    }
+
+    fn insert(&mut self, lease: LeaseId, time_to_live: u64, at: u64) {
+        let slot_and_flag = self.leases.get(&lease).map_or(0, |before| before.slot_and_flag);
+        self.leases.insert(lease, Deadline { at, time_to_live, slot_and_flag });
+        self.queue(lease);
+    }
+
+    /// Puts a lease where its deadline belongs by now.
+    fn queue(&mut self, lease: LeaseId) {
+        self.queue_at(lease, self.leases[&lease].at.div_ceil(SLOT));
+    }
+
+    fn queue_at(&mut self, lease: LeaseId, slot: u64) {
+        let deadline = self.leases.get_mut(&lease).expect("only known leases are queued");
+        self.queue.remove(&(deadline.slot(), lease));
+        deadline.slot_and_flag = slot | (deadline.slot_and_flag & RENEWED);
+        self.queue.insert((deadline.slot(), lease));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1000 * MILLISECOND;
+
+    impl Deadlines {
+        fn take_expired(&mut self, awake: u64, most: usize) -> Vec<LeaseId> {
+            self.take_due(awake, most).into_iter().map(|(lease, ..)| lease).collect()
+        }
+    }
+
+    #[test]
+    fn an_expired_lease_tells_whether_this_leader_renewed_it() {
+        let mut deadlines = Deadlines::of_new_leader(SECOND);
+        deadlines.granted(LeaseId(1), 1000, SECOND);
+        deadlines.granted(LeaseId(2), 1000, SECOND);
+        deadlines.renew(LeaseId(2), 2 * SECOND);
+        assert!(matches!(deadlines.take_due(2 * SECOND + SLOT, 10)[..], [(LeaseId(1), false, _)]));
+        assert!(matches!(deadlines.take_due(4 * SECOND, 10)[..], [(LeaseId(2), true, _)]));
+        deadlines.ran_out(LeaseId(2), 1000, 3 * SECOND, 4 * SECOND);
+        deadlines.restore_renewed(LeaseId(2), true);
+        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true, 3 * SECOND)]);
+        assert!(deadlines.queue.is_empty());
+        assert_eq!((deadlines.led_milliseconds(4 * SECOND), size_of::<Deadline>()), (3000, 24));
+    }
+
+    #[test]
+    fn a_lease_expires_within_a_slot_after_its_deadline_and_never_before() {
+        let mut deadlines = Deadlines::default();
+        deadlines.granted(LeaseId(7), 1000, 0);
+        assert_eq!(deadlines.take_expired(SECOND - 1, 10), []);
+        assert_eq!(deadlines.take_expired(SECOND + SLOT, 10), [LeaseId(7)]);
+        assert_eq!(deadlines.take_expired(10 * SECOND, 10), []);
+    }
+
+    #[test]
+    fn a_renewed_lease_gets_its_full_time_again() {
+        let mut deadlines = Deadlines::default();
+        deadlines.granted(LeaseId(7), 1000, 0);
+        assert!(deadlines.renew(LeaseId(7), SECOND / 2));
+        assert_eq!(deadlines.take_expired(SECOND + SLOT, 10), []);
+        assert_eq!(deadlines.remaining(LeaseId(7), SECOND).map(|left| left.ttl_milliseconds), Some(500));
+        assert_eq!(deadlines.take_expired(3 * SECOND / 2 + SLOT, 10), [LeaseId(7)]);
+    }
+
+    #[test]
+    fn more_leases_than_a_turn_may_expire_are_expired_in_the_next() {
+        let mut deadlines = Deadlines::default();
+        for id in 0..100 {
+            deadlines.granted(LeaseId(id), 1000, 0);
+        }
+        let mut expired = Vec::new();
+        for _ in 0..4 {
+            expired.extend(deadlines.take_expired(2 * SECOND, 30));
+        }
+        expired.sort_unstable();
+        assert_eq!(expired, (0..100).map(LeaseId).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_million_leases_are_taken_over_and_kept_alive_a_bounded_part_at_a_time() {
+        let mut state = State::new(&[]);
+        let leases = 3 * LOOKS as i64 + 5;
+        let mut transaction = state.begin(0);
+        for id in 1..=leases {
+            transaction.grant(LeaseId(id), 1000, 1);
+        }
+        transaction.finish().expect("leases were granted");
+        let mut deadlines = Deadlines::of_new_leader(SECOND);
+        let ages = LeaseAges::new(&crate::Protocols::new(Vec::new()));
+        assert!(!deadlines.renew(LeaseId(leases), SECOND));
+        // One that is heard before its turn is taken over at once, and once.
+        deadlines.fill_one(&state, &ages, LeaseId(leases));
+        assert!(deadlines.renew(LeaseId(leases), SECOND));
+        let mut turns = 0;
+        while deadlines.is_filling() {
+            deadlines.fill(&state, &ages);
+            turns += 1;
+            assert!(deadlines.leases.len() <= turns * LOOKS + 1);
+        }
+        assert_eq!((turns, deadlines.leases.len() as i64), (5, leases));
+        // All are due in the same slot, and all were heard: they are looked at in turns, and none expires.
+        for id in 1..=leases {
+            deadlines.renew(LeaseId(id), 3 * SECOND / 2);
+        }
+        for look in 0..4 {
+            assert!(deadlines.is_due(2 * SECOND + SLOT), "after {look} looks");
+            assert_eq!(deadlines.take_expired(2 * SECOND + SLOT, 10), []);
+        }
+        assert!(!deadlines.is_due(2 * SECOND + SLOT));
+    }
+
+    /// However many leases there are and however often they are heard, each is looked at once in its time, when it may have
+    /// run out; and one that runs out among them costs the looks at those that are due with it.
+    #[test]
+    fn keepalives_of_many_leases_are_not_followed_by_looks_at_all_of_them() {
+        const LEASES: i64 = 100_000;
+        const HEARD_IN_A_SECOND: i64 = LEASES / 20;
+        let mut deadlines = Deadlines::default();
+        for id in 1..=LEASES {
+            // Granted within twenty seconds, for sixty.
+            deadlines.granted(LeaseId(id), 60_000, (id / HEARD_IN_A_SECOND).cast_unsigned() * SECOND);
+        }
+        let mut expired = Vec::new();
+        let mut slots = 0;
+        for second in 20..200u64 {
+            let first = (second.cast_signed() % 20) * HEARD_IN_A_SECOND + 1;
+            for id in first..first + HEARD_IN_A_SECOND {
+                // One of them is silent from here on.
+                assert!(id == 77 || deadlines.renew(LeaseId(id), second * SECOND));
+            }
+            for look in 0..25 {
+                expired.extend(deadlines.take_expired(second * SECOND + look * 40 * MILLISECOND, 10));
+                slots += 1;
+            }
+        }
+        assert_eq!(expired, [LeaseId(77)]);
+        let times = 200 / 60;
+        assert!(deadlines.looks <= times * LEASES.cast_unsigned(), "{} looks in {slots} turns", deadlines.looks);
+        assert!(deadlines.looks >= LEASES.cast_unsigned(), "each was looked at");
+    }
+
+    #[test]
+    fn a_lease_granted_anew_with_another_time_lives_for_that() {
+        let mut deadlines = Deadlines::default();
+        deadlines.granted(LeaseId(7), 1000, 0);
+        deadlines.granted(LeaseId(7), 3000, 0);
+        assert_eq!(deadlines.take_expired(2 * SECOND, 10), []);
+        deadlines.renew(LeaseId(7), 2 * SECOND);
+        assert_eq!(deadlines.take_expired(4 * SECOND, 10), []);
+        deadlines.granted(LeaseId(7), 500, 4 * SECOND);
+        assert_eq!(deadlines.take_expired(5 * SECOND, 10), [LeaseId(7)]);
+    }
+
+    #[test]
+    fn a_lease_that_is_gone_leaves_nothing_behind_however_long_it_was_granted_for() {
+        let mut deadlines = Deadlines::default();
+        for id in 1..=1000 {
+            deadlines.granted(LeaseId(id), 9_000_000_000_000, 0);
+            deadlines.granted(LeaseId(id), 8_000_000_000_000, 0);
+            deadlines.forget(LeaseId(id));
+        }
+        assert!(deadlines.is_empty() && deadlines.queue.is_empty());
+    }
+
+    #[test]
+    fn a_revoked_lease_that_is_granted_anew_expires_once_at_its_new_time() {
+        let mut deadlines = Deadlines::default();
+        deadlines.granted(LeaseId(7), 1000, 0);
+        deadlines.forget(LeaseId(7));
+        deadlines.granted(LeaseId(7), 3000, 0);
+        assert_eq!(deadlines.take_expired(2 * SECOND, 10), []);
+        assert_eq!(deadlines.take_expired(4 * SECOND, 10), [LeaseId(7)]);
+    }
+}

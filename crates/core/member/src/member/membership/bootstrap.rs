@@ -1,0 +1,223 @@
+//! Bootstrap: the conditions under which members with empty data folders start a new ensemble. It may not know connections.
+//!
+//! Invariant: **no second ensemble is bootstrapped beside a member that has data and can be reached.** Two of three members whose
+//! disks were emptied are a majority of their list. So a member without log entries neither campaigns nor votes for another such
+//! member until all listed members have answered that they have no data.
+//!
+//! A member that does not answer may never have started. After [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait) a
+//! majority goes on without it, unless [`Limits::bootstrap_requires_all`](crate::Limits::bootstrap_requires_all) is set.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{Message, NodeId};
+
+use super::state::MembershipState;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::{Batch, DiaryKind, Now, id_of};
+
+/// What the other members have said of themselves and of this member.
+pub(in crate::member) struct Bootstrap {
+    /// When the wait for silent members ends, in nanoseconds. `None`: it is over.
+    waits_until: Option<u64>,
+    /// Members that were connected since the start.
+    answered: BTreeSet<NodeId>,
+    /// The IDs of the members that have data. Their numbers may be others than the configuration says.
+    have_data: BTreeSet<NodeId>,
+    /// Why members that are not connected refuse this member.
+    refusals: BTreeMap<NodeId, String>,
+    /// Why the store of the continuous backup forbids a new ensemble.
+    backup: Option<String>,
+}
+
+impl Bootstrap {
+    pub(super) fn new(now: Now, limits: &crate::Limits) -> Bootstrap {
+        let wait = u64::try_from(limits.bootstrap_wait.as_nanos()).unwrap_or(u64::MAX);
+        let until = if limits.bootstrap_waits_for_all() { u64::MAX } else { now.nanoseconds.saturating_add(wait) };
+        Bootstrap {
+            waits_until: Some(until),
+            answered: BTreeSet::new(),
+            have_data: BTreeSet::new(),
+            refusals: BTreeMap::new(),
+            backup: limits.bootstrap_checks_backup.then(|| "the bootstrap waits for an answer from backup.url".into()),
+        }
+    }
+
+    pub(in crate::member) fn connected(&mut self, peer: NodeId) {
+        self.answered.insert(peer);
+        self.refusals.remove(&peer);
+    }
+
+    /// A peer tells whether it has data. It need not be listed: it may have replaced a listed member.
+    pub(in crate::member) fn peer_has_data(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+        peer: NodeId,
+        has_data: bool,
+    ) {
+        if !membership_state.is_founder(environment, consensus, machine) {
+            return;
+        }
+        let peer = NodeId(id_of(peer));
+        environment.status_due = true;
+        if !has_data {
+            self.have_data.remove(&peer);
+        } else if self.have_data.insert(peer) {
+            let line =
+                format!("does not bootstrap a new ensemble: {} has the data of one", environment.diary.name(peer));
+            environment.diary.note(DiaryKind::Membership, line);
+        }
+    }
+
+    /// A member that this one dials refuses it, or does not answer.
+    pub(in crate::member) fn dial_failed(
+        &mut self,
+        environment: &mut Environment,
+        peer: NodeId,
+        refusal: Option<String>,
+    ) {
+        let before = self.refusals.remove(&peer);
+        environment.status_due |= before != refusal;
+        self.refusals.extend(refusal.map(|why| (peer, why)));
+    }
+
+    /// The store of the continuous backup has answered, or has failed to.
+    pub(in crate::member) fn backup_checked(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+        obstacle: Option<String>,
+    ) {
+        let before = std::mem::replace(&mut self.backup, obstacle);
+        let is_new = |why: &String| before.as_ref() != Some(why) && self.have_data.is_empty();
+        if let Some(line) = self.backup_obstacle(environment, consensus, machine, membership_state).filter(is_new) {
+            environment.diary.note(DiaryKind::Membership, line);
+        }
+    }
+
+    /// A member that was restored goes on from the backup, also if that had no data.
+    pub(super) fn backup_obstacle(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+    ) -> Option<String> {
+        let is_restored = || crate::restored::is_marked(&crate::roster::Roster::of(consensus.raft().membership()));
+        self.backup
+            .as_ref()
+            .filter(|_| membership_state.is_founder(environment, consensus, machine) && !is_restored())
+            .cloned()
+    }
+
+    /// Ends the wait for silent members when it is due.
+    pub(in crate::member) fn check_bootstrap(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+        now: Now,
+    ) {
+        if self.waits_until.take_if(|until| *until <= now.nanoseconds).is_none()
+            || !membership_state.is_founder(environment, consensus, machine)
+        {
+            return;
+        }
+        let silent = names(environment, self.silent_members(environment, consensus));
+        if !silent.is_empty() && self.have_data.is_empty() {
+            let line =
+                format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new ensemble");
+            environment.diary.note(DiaryKind::Membership, line);
+        }
+    }
+
+    /// Whether this member must not help to bootstrap an ensemble at present.
+    pub(in crate::member) fn delays_bootstrap(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+    ) -> bool {
+        if self.backup_obstacle(environment, consensus, machine, membership_state).is_some() {
+            return true;
+        }
+        let waits = || self.waits_until.is_some() && self.silent_members(environment, consensus).next().is_some();
+        membership_state.is_founder(environment, consensus, machine) && (!self.have_data.is_empty() || waits())
+    }
+
+    /// Whether this asks for a vote that would bootstrap an ensemble too early. A candidate with log entries bootstraps nothing.
+    pub(in crate::member) fn is_early_bootstrap(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+        message: &Message<Batch>,
+    ) -> bool {
+        let (Message::PreVote { last } | Message::RequestVote { last, .. }) = message else { return false };
+        *last <= consensus.raft().last() && self.delays_bootstrap(environment, consensus, machine, membership_state)
+    }
+
+    pub(super) fn bootstrap_obstacle(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+    ) -> Option<String> {
+        let is_wanted = |peer: &NodeId| !connections.is_connected(*peer) && is_known(environment, consensus, *peer);
+        if let Some((peer, why)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
+            return Some(format!("{} refuses this member: {why}", environment.diary.name(*peer)));
+        }
+        if !self.delays_bootstrap(environment, consensus, machine, membership_state) {
+            return None;
+        }
+        let have_data = names(environment, self.have_data.iter().copied());
+        if !have_data.is_empty() {
+            return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
+        }
+        if let Some(why) = self.backup_obstacle(environment, consensus, machine, membership_state) {
+            return Some(why);
+        }
+        let key = if environment.options.limits.bootstrap_waits_for_all() {
+            "bootstrap.require_all"
+        } else {
+            "bootstrap.wait"
+        };
+        Some(format!(
+            "the bootstrap of a new ensemble waits for {} ({key})",
+            names(environment, self.silent_members(environment, consensus))
+        ))
+    }
+
+    /// Whether each other member of the configuration was connected since the start, under any number.
+    pub(super) fn has_met_all_listed(&self, environment: &Environment) -> bool {
+        let was_met = |id: NodeId| self.answered.iter().any(|peer| id_of(*peer) == id_of(id));
+        environment.options.members.iter().all(|member| member.id == environment.options.id || was_met(member.id))
+    }
+
+    /// Listed members that have not answered since the start.
+    fn silent_members(&self, environment: &Environment, consensus: &Consensus) -> impl Iterator<Item = NodeId> {
+        let listed = consensus.raft().membership().members().into_iter();
+        listed.filter(|id| *id != environment.options.id && !self.answered.contains(id))
+    }
+}
+
+fn is_known(environment: &Environment, consensus: &Consensus, peer: NodeId) -> bool {
+    let membership = consensus.raft().membership();
+    membership.contains(peer) || !membership.contains(environment.options.id)
+}
+
+fn names(environment: &Environment, members: impl Iterator<Item = NodeId>) -> String {
+    members.map(|id| environment.diary.name(id)).collect::<Vec<_>>().join(", ")
+}

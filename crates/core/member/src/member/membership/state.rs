@@ -1,0 +1,340 @@
+//! Membership as this member knows it: the list of its peers, and its own removal.
+//!
+//! Two memberships matter. The *newest* in the log decides who is spoken to, for it is in force as soon as it is
+//! appended; the *applied* one is what clients are shown, for it is certain.
+
+use std::sync::Arc;
+
+use raft::{LogId, Membership, NodeId, Raft};
+
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::event::Peers;
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::message::LeaderRequest;
+use crate::numbering::ID_MAX;
+use crate::release::FeatureLevel;
+use crate::roster::{MemberRecord, Roster};
+use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, id_of, initial_revision, restored};
+
+/// A member that was removed goes on for so many heartbeats, so that what it says last arrives.
+const RETIRE_HEARTBEATS: u64 = 2;
+/// How often a member whose addresses are not as the ensemble knows them says so, in nanoseconds.
+const INTRODUCE_EVERY: u64 = 1_000 * crate::clock::MILLISECOND;
+
+/// What a member knows of who belongs.
+///
+/// Invariant: `members` is what `applied` says, and `roster` what `newest` says.
+pub(in crate::member) struct MembershipState {
+    newest: Membership,
+    /// The entry that `newest` is in force by: telling whether it is another takes no look at the members.
+    newest_by: LogId,
+    roster: Roster,
+    applied: Membership,
+    /// The level that `applied` says.
+    level: FeatureLevel,
+    members: Arc<Members>,
+    /// The connections have to hear of a change.
+    untold: bool,
+    /// The ensemble's number that this process has proposed, and the number or mark before it.
+    proposed_identity: Option<(u64, u64)>,
+    /// When this member says next who it is, in nanoseconds; `None` once the ensemble knew it as it is.
+    introduce_at: Option<u64>,
+    /// When this member stops because it belongs no more, in nanoseconds.
+    retires_at: Option<u64>,
+    /// It was told that its number is that of a removed member.
+    has_used_number: bool,
+    /// It takes no part in consensus until it is added under another number.
+    waits: bool,
+}
+
+impl MembershipState {
+    pub(super) fn restore(raft: &Raft<Batch>) -> MembershipState {
+        let newest = raft.membership().clone();
+        let applied = raft.meta_at(raft.applied()).map_or_else(Membership::default, |meta| meta.membership);
+        MembershipState {
+            roster: Roster::of(&newest),
+            members: Arc::new(Members::of(&applied)),
+            newest,
+            newest_by: raft.membership_id(),
+            level: Roster::of(&applied).level,
+            applied,
+            untold: true,
+            proposed_identity: None,
+            introduce_at: Some(0),
+            retires_at: None,
+            has_used_number: false,
+            waits: false,
+        }
+    }
+
+    /// Who belongs, for certain.
+    pub(in crate::member) fn members(&self) -> Arc<Members> {
+        self.members.clone()
+    }
+
+    /// The ensemble's number, for certain; 0 before it has one.
+    pub(in crate::member) fn ensemble_id(&self) -> u64 {
+        self.members.ensemble_id
+    }
+
+    /// The membership that is certain.
+    pub(in crate::member) fn applied(&self) -> &Membership {
+        &self.applied
+    }
+
+    /// What all members understand and may use, for certain.
+    pub(in crate::member) fn level(&self) -> &FeatureLevel {
+        &self.level
+    }
+
+    /// Whether this member waits to be added, under an id that a removed member had. Until it has a number of its own it takes no
+    /// part in consensus: its configuration may name it as a founder, and with another such member it would found a second
+    /// ensemble.
+    pub(in crate::member) fn waits(&self) -> bool {
+        self.waits
+    }
+
+    /// This member's number is of no use to it.
+    pub(super) fn wait_for_number(&mut self) {
+        self.waits = true;
+    }
+
+    /// When this member stops because it belongs no more, in nanoseconds.
+    pub(in crate::member) fn retires_at(&self) -> u64 {
+        self.retires_at.unwrap_or(u64::MAX)
+    }
+
+    /// Whether a change of the membership is not through yet.
+    pub(super) fn is_changing_members(&self, consensus: &Consensus) -> bool {
+        let newest = consensus.raft().membership();
+        newest.is_joint() || *newest != self.applied
+    }
+
+    /// Whether this member would begin an empty ensemble. A restored one has no log entry either, but it has data.
+    pub(super) fn is_founder(&self, environment: &Environment, consensus: &Consensus, machine: &StateMachine) -> bool {
+        self.is_empty(consensus, machine)
+            && consensus.raft().membership().contains(environment.options.id)
+            && !self.waits()
+    }
+
+    /// Whether this member has no entry and no data. It may have voted.
+    pub(super) fn is_empty(&self, consensus: &Consensus, machine: &StateMachine) -> bool {
+        let marks = consensus.raft().positions();
+        marks.last == marks.base && self.ensemble_id() == 0 && machine.state().bytes() == 0
+    }
+
+    /// Derives the number of a new ensemble from a random `draw`, and records that number as proposed.
+    pub(super) fn propose_identity(&mut self, draw: u64) -> u64 {
+        assert!(self.ensemble_id() == 0, "an ensemble is founded only once");
+        let identity = initial_revision::number(self.roster.identity, draw);
+        self.proposed_identity = Some((identity, self.roster.identity));
+        identity
+    }
+
+    /// Says what this member's configuration tells of it, if the ensemble knows it otherwise: addresses change when
+    /// machines move. Once it is known as it is, somebody else may change that.
+    ///
+    /// Returns the request to send to the leader.
+    #[must_use]
+    pub(in crate::member) fn introduce_itself(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        now: Now,
+    ) -> Option<LeaderRequest> {
+        if self.introduce_at.is_none_or(|due| now.nanoseconds < due) || consensus.soft_state().leader.is_none() {
+            return None;
+        }
+        // While the log is applied again, older memberships pass by.
+        if self.applied != self.newest {
+            return None;
+        }
+        let id = environment.options.id;
+        let (Some(known), Some(own)) = (self.members.get(id), environment.options.own()) else { return None };
+        if known.address == *own {
+            self.introduce_at = None;
+            return None;
+        }
+        self.introduce_at = Some(now.nanoseconds.saturating_add(INTRODUCE_EVERY));
+        let MemberAddress { name, peer, mut client, priority, .. } = own.clone();
+        // An empty address takes back a port that this member has no longer.
+        for port in known.address.client.keys() {
+            client.entry(port.clone()).or_default();
+        }
+        let update =
+            MembershipChange::Update { id, name: Some(name), peer: Some(peer), client, priority: Some(priority) };
+        Some(LeaderRequest::Change(update))
+    }
+
+    /// From this entry on, this is who belongs, for certain.
+    pub(in crate::member) fn membership_applied(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        now: Now,
+        membership: &Membership,
+    ) {
+        let id = environment.options.id;
+        let roster = Roster::of(membership);
+        // A new member whose file lacks `join` begins with the file's list. Memberships from before its addition do not remove it.
+        let belonged = self.applied.contains(id) && id.0 <= roster.last_id;
+        self.applied = membership.clone();
+        let level = std::mem::replace(&mut self.level, roster.level);
+        self.members = Arc::new(Members::of(membership));
+        self.untold = true;
+        environment.status_due = true;
+        let known = self.members.get(id);
+        let is_newest = *membership == self.newest;
+        if is_newest && known.is_some_and(|known| Some(&known.address) == environment.options.own()) {
+            self.introduce_at = None;
+        }
+        if belonged && !membership.contains(id) && self.retires_at.is_none() {
+            environment.diary.note(DiaryKind::Membership, "was removed from the ensemble".into());
+            let farewell = environment.options.pacing().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
+            self.retires_at = Some(now.nanoseconds.saturating_add(farewell));
+        }
+        self.level_applied(environment, connections, &level);
+    }
+
+    /// The membership changed for certain: perhaps the level did.
+    fn level_applied(&self, environment: &mut Environment, connections: &Connections, before: &FeatureLevel) {
+        let level = self.level().clone();
+        if let Err(why) = level.check(connections.own()) {
+            return environment.fail(DiaryKind::Fatal, format!("this version {why}: start a newer version"));
+        }
+        if level == *before {
+            return;
+        }
+        if level.version > before.version {
+            let line = format!("the ensemble uses peer protocol {} now: older versions are refused", level.version);
+            environment.diary.note(DiaryKind::Membership, line);
+        }
+    }
+
+    /// A peer knows that this member belongs no more.
+    ///
+    /// A joining member names no ensemble by its number yet, so the peer may be of another one, such as a drill. That must not keep
+    /// it from following its leader.
+    pub(in crate::member) fn expelled(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        now: Now,
+        by: NodeId,
+    ) {
+        let is_joining = environment.options.join && self.roster.identity == 0;
+        let auto_join = environment.options.limits.auto_join;
+        if consensus.is_blank() {
+            // Its folder is new, and only its id is that of a removed member: it waits until it is added.
+            self.waits |= auto_join || !is_joining;
+            if !std::mem::replace(&mut self.has_used_number, true) && !auto_join {
+                let id = id_of(environment.options.id);
+                let text = format!("waits for `conclave member add`: the previous member with ID {id} was removed");
+                environment.diary.note(DiaryKind::Membership, text);
+            }
+            return;
+        }
+        // After a real removal, its connections close, and the peer says it again.
+        if is_joining && !connections.connected().is_empty() {
+            return;
+        }
+        if self.retires_at.is_none() {
+            let name = environment.diary.name(by);
+            environment.diary.note(DiaryKind::Membership, format!("{name} reports: this member was removed"));
+            self.retires_at = Some(now.nanoseconds);
+        }
+    }
+
+    /// Stops a member that belongs no more, once its time has come.
+    ///
+    /// Returns whether the member stops.
+    #[must_use]
+    pub(in crate::member) fn retire(&self, environment: &mut Environment, now: Now) -> bool {
+        if now.nanoseconds < self.retires_at() {
+            return false;
+        }
+        let id = id_of(environment.options.id);
+        let advice = match environment.options.own().filter(|_| environment.options.limits.auto_join) {
+            Some(MemberAddress { name, .. }) => format!(
+                "Its data folder is kept. To join again, empty the folder; on Kubernetes, delete the claim data-{name} and the pod"
+            ),
+            None => "To reuse the machine, empty the data folder, set `join = true` and add a new member".to_owned(),
+        };
+        environment.effects.retired =
+            Some(format!("member {id} was removed from ensemble {:?}. {advice}", environment.options.ensemble));
+        true
+    }
+
+    /// Lets the connections hear of it when the membership changed.
+    pub(in crate::member) fn follow_membership(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        set_aside_id: Option<u64>,
+    ) {
+        let newest_by = consensus.raft().membership_id();
+        let is_another = std::mem::replace(&mut self.newest_by, newest_by) != newest_by;
+        if is_another && *consensus.raft().membership() != self.newest {
+            self.newest = consensus.raft().membership().clone();
+            self.roster = Roster::of(&self.newest);
+            self.untold = true;
+        }
+        if !std::mem::take(&mut self.untold) {
+            return;
+        }
+        environment.status_due = true;
+        environment.diary.rename(self.roster.names());
+        environment.effects.peers = Some(self.peers(environment, set_aside_id));
+    }
+
+    /// With whom this member is to be connected. That somebody was removed is said only for certain: the newest membership in
+    /// the log may never be committed, and whoever is told goes for good.
+    ///
+    /// `set_aside_id` is the ensemble's number according to damaged log files, while the log is under repair.
+    pub(in crate::member) fn peers(&self, environment: &Environment, set_aside_id: Option<u64>) -> Peers {
+        let MembershipState { roster, applied, members, proposed_identity, .. } = self;
+        // If the founding entry is lost, the next leader picks another number. Its members would refuse this one for good.
+        let uncommitted =
+            proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
+        let certain = Roster::of(applied);
+        let in_log = uncommitted.map_or(roster.identity, |(_, before)| before);
+        Peers {
+            ensemble_id: set_aside_id.unwrap_or(in_log),
+            list: self.known_members(environment),
+            last_id: certain.last_id,
+            is_survivor: restored::is_marked(&certain) && certain.members.keys().eq([&environment.options.id]),
+            level: roster.level.clone(),
+        }
+    }
+
+    /// Everybody who belongs, or will, or still has to be told that he does not. A member that was told of no ensemble
+    /// yet knows those whom its configuration names.
+    fn known_members(&self, environment: &Environment) -> Vec<MemberAddress> {
+        let MembershipState { newest, roster, applied, members, .. } = self;
+        let mut ids = newest.members();
+        // The first greeting binds an empty folder to its number. If the addition were lost, the folder would hold data of no member.
+        ids.retain(|id| id.0 <= ID_MAX || newest.is_voter(*id));
+        ids.extend(applied.members());
+        if ids.is_empty() {
+            return environment.options.members.clone();
+        }
+        let address = |id: NodeId| match (roster.record(id), members.get(id)) {
+            (Some(record), _) => record.address(id, newest),
+            (None, Some(entry)) => entry.address.clone(),
+            (None, None) => MemberRecord::default().address(id, newest),
+        };
+        ids.into_iter().map(address).collect()
+    }
+}
+
+/// A peer looks for a new member at this member's address. Only an empty folder can become that member's.
+pub(in crate::member) fn numbered(environment: &mut Environment, consensus: &Consensus, number: NodeId) {
+    if consensus.is_blank() && environment.effects.numbered.is_none() {
+        let text = format!("the ensemble assigned member number {}: restarting with it", number.0);
+        environment.diary.note(DiaryKind::Membership, text);
+        environment.effects.numbered = Some(number);
+    }
+}

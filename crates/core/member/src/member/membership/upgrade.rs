@@ -1,0 +1,219 @@
+//! The ensemble's level (see [`crate::release`]): what is known of the others' releases, when a leader raises the level, and what
+//! waits until then. It may not know what is new in a level.
+//!
+//! A leader raises the level when people end an upgrade, when a client needs a table that is not in use yet, or when all members
+//! have understood the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle). Until then, each member can go
+//! back to the release before. A new ensemble has nothing to go back to, so it begins at the highest level of its founders.
+//!
+//! Each rise brings all common tables into use, so that a quorum is enough for the first request of a protocol.
+
+use std::collections::BTreeSet;
+
+use raft::Membership;
+use state::TableId;
+
+use super::changes::Changes;
+use super::levels::{Absent, common_level, raise_level};
+use super::state::MembershipState;
+use crate::member::common::backlog::{Backlog, Next};
+use crate::member::common::environment::Environment;
+use crate::member::common::request::{Request, Response};
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::message::{Decline, LeaderResponse};
+use crate::roster::Roster;
+use crate::{Now, ProtocolId};
+
+/// Whether a protocol's requests can be decided.
+enum Availability {
+    /// All members have its tables, and use them.
+    Now,
+    /// All members have its tables, and use them from the next level on.
+    Soon,
+    /// Not all members are known to have its tables.
+    No,
+}
+
+/// A leader's plan to raise the level, and the requests that wait for it.
+#[derive(Default)]
+pub(in crate::member) struct Upgrade {
+    /// Requests to this leader that need tables which are not in use yet.
+    waiting: Backlog,
+    /// The tables that they need.
+    wanted: BTreeSet<TableId>,
+    /// Since when this leader has seen that all members understand a higher level, in nanoseconds.
+    ready_since: Option<u64>,
+    /// When a higher level is proposed at the earliest, in nanoseconds: the core may have refused the last proposal.
+    rise_at: u64,
+    /// When this leader compares the releases of all members next, in nanoseconds. A request that needs a new table
+    /// does not wait for that.
+    compare_at: u64,
+    /// This member founded the ensemble before it knew the releases of all founders.
+    awaits_founders: bool,
+}
+
+/// The result of checking a request against the level.
+#[must_use]
+pub(in crate::member) enum Admission {
+    /// The request can be decided now.
+    Now(Request),
+    /// The request waits for the next level.
+    Queued,
+    /// Not all members are known to have the request's tables.
+    Declined(Response),
+}
+
+impl Upgrade {
+    /// This member leads no more. Returns the requests that waited.
+    pub(in crate::member) fn leadership_ended(&mut self) -> Backlog {
+        self.ready_since = None;
+        self.wanted.clear();
+        std::mem::take(&mut self.waiting)
+    }
+
+    /// The membership of a new ensemble, at the level that the founders understand. If the release of a connected one is not
+    /// known, the level rises when it is.
+    pub(super) fn at_first_level(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        membership_state: &MembershipState,
+        founded: Membership,
+    ) -> Membership {
+        let common = common_level(environment, consensus, connections, membership_state, Absent::Optional);
+        self.awaits_founders = common.is_err();
+        let Roster { level, version, .. } = Roster::of(&founded);
+        let Some(common) = common.ok().filter(|common| *common != level) else { return founded };
+        let raised = Roster::raised(&founded, &common, |id| Some(connections.release_of(environment, id)?.0));
+        // Both are one change.
+        Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
+    }
+
+    /// A request came to this leader: says whether it is to be decided now. If not, it waits or is declined.
+    pub(in crate::member) fn admit(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        membership_state: &MembershipState,
+        request: Request,
+    ) -> Admission {
+        match self.availability(environment, consensus, connections, membership_state, request.protocol) {
+            Availability::Now => Admission::Now(request),
+            Availability::Soon => {
+                let tables = environment.protocols.optional_tables(request.protocol);
+                self.wanted.extend(tables);
+                self.waiting.push(request, environment.request_timeout());
+                Admission::Queued
+            }
+            Availability::No => {
+                let outcome = LeaderResponse::Declined(Decline::UnknownProtocol(request.protocol));
+                Admission::Declined((request.asker, outcome))
+            }
+        }
+    }
+
+    fn availability(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        membership_state: &MembershipState,
+        protocol: ProtocolId,
+    ) -> Availability {
+        let needed = environment.protocols.optional_tables(protocol);
+        // What came earlier goes first.
+        if needed.is_empty() || (needed.is_subset(&membership_state.level().tables) && self.waiting.is_empty()) {
+            return Availability::Now;
+        }
+        let all_have_them = common_level(environment, consensus, connections, membership_state, Absent::AsLastSeen)
+            .is_ok_and(|common| needed.is_subset(&common.tables));
+        if all_have_them || needed.is_subset(&membership_state.level().tables) {
+            Availability::Soon
+        } else {
+            Availability::No
+        }
+    }
+
+    /// Raises the level if that is due.
+    pub(in crate::member) fn check_level(
+        &mut self,
+        environment: &Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        membership_state: &MembershipState,
+        changes: &Changes,
+        now: Now,
+    ) {
+        let own = connections.own();
+        let is_newest =
+            membership_state.level().version >= own.newest && membership_state.level().tables.len() >= own.tables.len();
+        let may_wait = self.wanted.is_empty() && (is_newest || now.nanoseconds < self.compare_at);
+        if may_wait || now.nanoseconds < self.rise_at || !changes.may_change_members(consensus, membership_state) {
+            return;
+        }
+        let heartbeat = environment.options.pacing().heartbeat;
+        self.compare_at = now.nanoseconds.saturating_add(heartbeat);
+        let absent = if self.wanted.is_empty() { Absent::Unknown } else { Absent::AsLastSeen };
+        let Ok(common) = common_level(environment, consensus, connections, membership_state, absent) else {
+            self.ready_since = None;
+            return;
+        };
+        let wanted: BTreeSet<TableId> = self.wanted.intersection(&common.tables).copied().collect();
+        let is_higher = common != *membership_state.level();
+        if !is_higher {
+            self.ready_since = None;
+            self.awaits_founders = false;
+        }
+        let since = *self.ready_since.get_or_insert(now.nanoseconds);
+        let settle = u64::try_from(environment.options.limits.upgrade_settle.as_nanos()).unwrap_or(u64::MAX);
+        let has_settled = self.awaits_founders || now.nanoseconds >= since.saturating_add(settle);
+        if wanted.is_empty() && !(is_higher && has_settled) {
+            return;
+        }
+        self.rise_at = now.nanoseconds.saturating_add(heartbeat);
+        raise_level(environment, consensus, connections, &common);
+    }
+
+    /// Passes the waiting requests to `enqueue` once their tables are in use. Returns the responses to declined ones.
+    #[must_use]
+    pub(in crate::member) fn release_waiting(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        membership_state: &MembershipState,
+        mut enqueue: impl FnMut(Request),
+    ) -> Vec<Response> {
+        if self.waiting.is_empty() {
+            return Vec::new();
+        }
+        let is_used = self.wanted.is_subset(&membership_state.level().tables);
+        let is_possible = common_level(environment, consensus, connections, membership_state, Absent::AsLastSeen)
+            .is_ok_and(|common| self.wanted.is_subset(&common.tables));
+        if is_possible && !is_used {
+            return Vec::new();
+        }
+        self.wanted.clear();
+        let mut declined = Vec::new();
+        while let Some(next) = self.waiting.pop(|_, _| true) {
+            let request = match next {
+                Next::Decide(request) => request,
+                Next::Refuse(asker) => {
+                    declined.push((asker, LeaderResponse::Declined(Decline::StreamBroken)));
+                    continue;
+                }
+            };
+            let is_served =
+                environment.protocols.optional_tables(request.protocol).is_subset(&membership_state.level().tables);
+            if is_served {
+                enqueue(request);
+            } else {
+                let decline = Decline::UnknownProtocol(request.protocol);
+                declined.push((request.asker, LeaderResponse::Declined(decline)));
+            }
+        }
+        declined
+    }
+}

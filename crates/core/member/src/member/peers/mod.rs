@@ -1,0 +1,123 @@
+//! Knowledge of the other members that comes from connections, not from the log.
+//!
+//! This room may import `common`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{Membership, NodeId};
+
+use crate::PeerMessage;
+use crate::member::common::environment::Environment;
+use crate::release::{BACKGROUND_VERSION, QUESTIONS_VERSION, REPAIR_VERSION, Release};
+
+/// The connected peers, their releases, and their own reports of being unfit to lead.
+pub(super) struct Connections {
+    connected: BTreeSet<NodeId>,
+    /// The peers that say that they should not lead.
+    unfit: BTreeSet<NodeId>,
+    /// The release of this member.
+    own: Release,
+    /// The releases of the connected members.
+    others: BTreeMap<NodeId, Release>,
+    /// The last releases of members that are not connected any more.
+    absent: BTreeMap<NodeId, Release>,
+}
+
+impl Connections {
+    pub(super) fn new(own: Release) -> Connections {
+        Connections {
+            connected: BTreeSet::new(),
+            unfit: BTreeSet::new(),
+            own,
+            others: BTreeMap::new(),
+            absent: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn connected(&self) -> &BTreeSet<NodeId> {
+        &self.connected
+    }
+
+    pub(super) fn unfit(&self) -> &BTreeSet<NodeId> {
+        &self.unfit
+    }
+
+    /// The release of this member.
+    pub(super) fn own(&self) -> &Release {
+        &self.own
+    }
+
+    pub(super) fn is_connected(&self, peer: NodeId) -> bool {
+        self.connected.contains(&peer)
+    }
+
+    /// The release of a connected peer, if it is known.
+    pub(super) fn of(&self, member: NodeId) -> Option<&Release> {
+        self.others.get(&member)
+    }
+
+    /// The last known release of a peer, connected or not.
+    pub(super) fn last_seen(&self, member: NodeId) -> Option<&Release> {
+        self.of(member).or_else(|| self.absent.get(&member))
+    }
+
+    pub(super) fn connect(&mut self, peer: NodeId) {
+        self.connected.insert(peer);
+    }
+
+    /// Records the release that a peer named in its handshake.
+    pub(super) fn met(&mut self, peer: NodeId, release: Release) {
+        self.absent.remove(&peer);
+        self.others.insert(peer, release);
+    }
+
+    /// Records the loss of a connection, and remembers the peer's release.
+    pub(super) fn lost(&mut self, peer: NodeId) {
+        self.absent.extend(self.others.remove_entry(&peer));
+        self.connected.remove(&peer);
+    }
+
+    /// Forgets the releases of disconnected peers that are not in `membership`.
+    pub(super) fn retain_absent(&mut self, membership: &Membership) {
+        self.absent.retain(|id, _| membership.contains(*id));
+    }
+
+    /// Whether a peer understands what came with peer protocol 7.
+    pub(super) fn is_recent(&self, peer: NodeId) -> bool {
+        self.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
+    }
+
+    /// Whether this member and a peer both know the messages of a repair.
+    pub(super) fn speaks_repair(&self, environment: &Environment, peer: NodeId) -> bool {
+        let theirs = self.of(peer).map_or(0, |release| release.newest);
+        theirs.min(environment.options.peer_version) >= REPAIR_VERSION
+    }
+
+    /// The version of a member's program and the newest peer protocol that it speaks, as far as it is known.
+    pub(super) fn release_of(&self, environment: &Environment, id: NodeId) -> Option<(String, u16)> {
+        let release = if id == environment.options.id { Some(&self.own) } else { self.others.get(&id) };
+        release.map(|release| (release.name.clone(), release.newest))
+    }
+
+    /// Tells the peers whether this member is unfit to lead.
+    pub(super) fn announce_fitness(&self, environment: &mut Environment, is_unfit: bool) {
+        for &peer in &self.connected {
+            if self.of(peer).is_some_and(|release| release.newest >= QUESTIONS_VERSION) {
+                environment.effects.send.push((peer, PeerMessage::Unfit { is_unfit }));
+            }
+        }
+    }
+
+    /// A peer's own report. It holds until the next one, or until the connection is lost.
+    ///
+    /// Returns whether the report differs from the previous one.
+    #[must_use]
+    pub(super) fn peer_unfit(&mut self, peer: NodeId, is_unfit: bool) -> bool {
+        if is_unfit { self.unfit.insert(peer) } else { self.unfit.remove(&peer) }
+    }
+
+    #[cfg(test)]
+    pub(super) fn clear_connected(&mut self) {
+        self.connected.clear();
+    }
+}

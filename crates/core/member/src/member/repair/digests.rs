@@ -1,0 +1,347 @@
+//! Hash check of the replicas: the leader sends the hash of its state after an entry, and each follower compares its own. After a
+//! mismatch, all members exchange their hashes. It may not know what is in the state.
+//!
+//! Two hashes do not tell which is wrong. So a member that finds a difference asks all others about that one entry, and
+//! what a majority of the voters has counts as right, whoever leads. A leader that stands alone against a majority steps
+//! down. Without a majority nobody takes over anybody's state: a follower that differs stops serving and waits for another
+//! member to be heard. Only among two voters, where no majority can ever differ from one of them, the leader counts as right.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use raft::NodeId;
+
+use crate::clock::MILLISECOND;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::member::membership::state::MembershipState;
+use crate::member::peers::Connections;
+use crate::{Now, PeerMessage};
+
+/// Own hashes that are remembered, one for each of the newest entries.
+const REMEMBERED: usize = 4096;
+/// The leader's hashes that wait until their entry is applied here; the newest ones count.
+const WAITING: usize = 64;
+/// After how long the leader says again what its state hashes to, though nothing was applied.
+const TELL_AGAIN: u64 = 400 * MILLISECOND;
+/// For how long a difference waits for what others say, before a follower stops to serve and asks about a newer entry.
+const MISMATCH_TIMEOUT: u64 = 400 * MILLISECOND;
+
+/// A member's memory of hashes.
+#[derive(Clone, Debug, Default)]
+pub(in crate::member) struct Digests {
+    own: VecDeque<(u64, u128)>,
+    waiting: BTreeMap<u64, (NodeId, u128)>,
+    dispute: Option<HashMismatch>,
+    /// What this leader told last, and when (nanoseconds).
+    told: (u64, u128),
+    told_at: u64,
+    compared: u64,
+}
+
+/// An entry after which members have different rows.
+#[derive(Clone, Debug)]
+struct HashMismatch {
+    index: u64,
+    since: u64,
+    own: u128,
+    /// What each of the others has.
+    said: BTreeMap<NodeId, u128>,
+}
+
+/// How a dispute stands for the member that asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum HashVerdict {
+    /// A majority has what this member has.
+    Right,
+    /// A majority has this instead.
+    Wrong(u128),
+    /// Not enough members were heard, or no two agree.
+    Open,
+}
+
+/// Members applied the same entries and hold different rows, and this one is wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::member) struct Divergence {
+    pub(in crate::member) index: u64,
+    pub(in crate::member) own: u128,
+    pub(in crate::member) others: u128,
+}
+
+impl HashMismatch {
+    /// What `voters`, of which this member is one, know together.
+    fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
+        let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
+        let said = self.said.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
+        for (_, hash) in said.filter(|(member, _)| voters.contains(member)) {
+            *votes.entry(hash).or_default() += 1;
+        }
+        let majority = voters.len() / 2 + 1;
+        match votes.into_iter().find(|(_, count)| *count >= majority) {
+            Some((hash, _)) if hash == self.own => HashVerdict::Right,
+            Some((hash, _)) => HashVerdict::Wrong(hash),
+            None => match leader.filter(|_| voters.len() <= 2).and_then(|leader| self.said.get(&leader)) {
+                Some(&hash) if hash != self.own => HashVerdict::Wrong(hash),
+                _ => HashVerdict::Open,
+            },
+        }
+    }
+}
+
+/// A peer's hash of its state after the entry `index`.
+#[derive(Clone, Copy)]
+pub(in crate::member) struct Claim {
+    pub(in crate::member) from: NodeId,
+    pub(in crate::member) index: u64,
+    pub(in crate::member) hash: u128,
+}
+
+/// The result of one step of the hash check. The caller acts on it at once.
+#[derive(Clone, Copy)]
+#[must_use]
+pub(in crate::member) enum HashCheck {
+    Nothing,
+    /// Another hash of the disputed entry has arrived: call [`Digests::judge`].
+    Judge,
+    /// This member's state matches the leader's or the majority's.
+    Cleared,
+    /// This member's state is wrong.
+    Diverged(Divergence),
+    /// This member's state differs from the leader's, and no majority has shown in time which one is right.
+    Suspect(Divergence),
+}
+
+impl Digests {
+    /// The state after entry `index` hashes to this here. Gives what the leader said of it, if it said so before.
+    pub(in crate::member) fn applied(&mut self, index: u64, own: u128) -> Option<(NodeId, u128)> {
+        if self.own.len() == REMEMBERED {
+            self.own.pop_front();
+        }
+        self.own.push_back((index, own));
+        let later = self.waiting.split_off(&(index + 1));
+        std::mem::replace(&mut self.waiting, later).remove(&index)
+    }
+
+    /// What the state hashed to here after an entry, unless that is too long ago or was covered by a snapshot.
+    fn remembered(&self, index: u64) -> Option<u128> {
+        let position = self.own.binary_search_by_key(&index, |&(index, _)| index).ok()?;
+        Some(self.own[position].1)
+    }
+
+    /// The leader's hash after an entry that is not applied here yet.
+    fn wait(&mut self, index: u64, from: NodeId, hash: u128) {
+        self.waiting.insert(index, (from, hash));
+        if self.waiting.len() > WAITING {
+            self.waiting.pop_first();
+        }
+    }
+
+    /// A memory for another state, which remembers nothing of this one but the count.
+    pub(super) fn continued(before: &Digests) -> Digests {
+        Digests { compared: before.compared, ..Digests::default() }
+    }
+
+    /// How often hashes were compared.
+    pub(in crate::member) fn compared(&self) -> u64 {
+        self.compared
+    }
+
+    /// The leader's state after entry `index` hashes to this.
+    pub(in crate::member) fn handle_digest(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        machine: &StateMachine,
+        now: Now,
+        claim: Claim,
+        replaces_state: bool,
+    ) -> HashCheck {
+        let Claim { from, index, hash } = claim;
+        if index > machine.applied().0 {
+            self.wait(index, from, hash);
+            return HashCheck::Nothing;
+        }
+        let Some(own) = self.own_hash(machine, index, replaces_state) else { return HashCheck::Nothing };
+        self.compared += 1;
+        if own != hash {
+            self.dispute(environment, connections, now, claim, own)
+        } else if self.dispute.as_ref().is_none_or(|dispute| dispute.index < index) {
+            self.dispute = None;
+            HashCheck::Cleared
+        } else {
+            HashCheck::Nothing
+        }
+    }
+
+    /// A member that found a difference after entry `index` asks what this one has.
+    pub(in crate::member) fn handle_compare(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        machine: &StateMachine,
+        now: Now,
+        claim: Claim,
+        replaces_state: bool,
+    ) -> HashCheck {
+        let Claim { from, index, hash } = claim;
+        let Some(own) = self.own_hash(machine, index, replaces_state) else { return HashCheck::Nothing };
+        environment.effects.send.push((from, PeerMessage::Compared { index, hash: own }));
+        if own != hash { self.dispute(environment, connections, now, claim, own) } else { HashCheck::Nothing }
+    }
+
+    /// What another member has after an entry that this one asked about.
+    pub(in crate::member) fn handle_compared(&mut self, claim: Claim) -> HashCheck {
+        let Claim { from, index, hash } = claim;
+        if let Some(dispute) = self.dispute.as_mut().filter(|dispute| dispute.index == index) {
+            dispute.said.insert(from, hash);
+            HashCheck::Judge
+        } else {
+            HashCheck::Nothing
+        }
+    }
+
+    /// Another member has other rows than this one after an entry: everybody is asked about it, unless all are being asked
+    /// about another one.
+    fn dispute(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        now: Now,
+        claim: Claim,
+        own: u128,
+    ) -> HashCheck {
+        let index = claim.index;
+        let recent = |dispute: &HashMismatch| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
+        let known = self.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
+        if known.is_none() {
+            let since = now.nanoseconds;
+            self.dispute = Some(HashMismatch { index, since, own, said: BTreeMap::new() });
+            for &peer in connections.connected() {
+                environment.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
+            }
+        }
+        if known.is_none_or(|known| known == index) { self.handle_compared(claim) } else { HashCheck::Nothing }
+    }
+
+    pub(in crate::member) fn judge(
+        &mut self,
+        environment: &Environment,
+        consensus: &Consensus,
+        membership_state: &MembershipState,
+    ) -> HashCheck {
+        let Some(dispute) = &self.dispute else { return HashCheck::Nothing };
+        let voters = membership_state.applied().all_voters();
+        let leader = consensus.soft_state().leader.filter(|&leader| leader != environment.options.id);
+        match dispute.judge(environment.options.id, leader, &voters) {
+            HashVerdict::Right => {
+                self.dispute = None;
+                HashCheck::Cleared
+            }
+            HashVerdict::Wrong(others) => {
+                let HashMismatch { index, own, .. } = *dispute;
+                self.dispute = None;
+                HashCheck::Diverged(Divergence { index, own, others })
+            }
+            HashVerdict::Open => HashCheck::Nothing,
+        }
+    }
+
+    /// A follower whose difference from the leader nobody could judge in time stops to serve.
+    pub(in crate::member) fn check_mismatch_timeout(&self, consensus: &Consensus, now: Now) -> HashCheck {
+        let Some(dispute) = &self.dispute else { return HashCheck::Nothing };
+        if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
+            return HashCheck::Nothing;
+        }
+        let index = dispute.index;
+        let own = dispute.own;
+        let leaders = consensus.soft_state().leader.and_then(|leader| dispute.said.get(&leader));
+        if let Some(&others) = leaders.filter(|&&hash| hash != own) {
+            HashCheck::Suspect(Divergence { index, own, others })
+        } else {
+            HashCheck::Nothing
+        }
+    }
+
+    /// Says what this leader's state hashes to: once per tick if that has changed, and now and then if not.
+    pub(in crate::member) fn send_digest(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        machine: &StateMachine,
+        now: Now,
+        is_leading: bool,
+    ) {
+        let telling = (machine.applied().0, machine.state().hash());
+        let again = now.nanoseconds >= self.told_at.saturating_add(TELL_AGAIN);
+        if !is_leading || (self.told == telling && !again) {
+            return;
+        }
+        self.told = telling;
+        self.told_at = now.nanoseconds;
+        let (index, hash) = telling;
+        for &peer in connections.connected() {
+            environment.effects.send.push((peer, PeerMessage::Digest { index, hash }));
+        }
+    }
+
+    /// What the state hashes to here after an entry; none if it cannot be said.
+    fn own_hash(&self, machine: &StateMachine, index: u64, replaces_state: bool) -> Option<u128> {
+        match index {
+            _ if replaces_state => None,
+            index if index == machine.applied().0 => Some(machine.state().hash()),
+            index => self.remembered(index),
+        }
+    }
+
+    /// Records the hash after an applied entry. Returns the leader's hash for that entry, if it arrived earlier.
+    #[must_use]
+    pub(in crate::member) fn digest_applied(&mut self, machine: &StateMachine, index: u64) -> Option<Claim> {
+        self.applied(index, machine.state().hash()).map(|(from, hash)| Claim { from, index, hash })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn judged(own: u128, said: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
+        let said = said.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
+        let dispute = HashMismatch { index: 1, since: 0, own, said };
+        let voters = (1..=voters).map(NodeId).collect();
+        dispute.judge(NodeId(1), Some(NodeId(leader)).filter(|&leader| leader != NodeId(1)), &voters)
+    }
+
+    #[test]
+    fn a_majority_is_right_whoever_leads() {
+        assert_eq!(judged(7, &[(2, 8), (3, 8)], 2, 3), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8), (3, 8)], 1, 3), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8), (3, 7)], 2, 3), HashVerdict::Right);
+        assert_eq!(judged(7, &[(2, 8)], 2, 3), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 9)], 2, 3), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7)], 2, 5), HashVerdict::Open);
+        assert_eq!(judged(7, &[(2, 8), (3, 8), (4, 7), (5, 8)], 4, 5), HashVerdict::Wrong(8));
+    }
+
+    #[test]
+    fn among_two_the_leader_is_right() {
+        assert_eq!(judged(7, &[(2, 8)], 2, 2), HashVerdict::Wrong(8));
+        assert_eq!(judged(7, &[(2, 8)], 1, 2), HashVerdict::Open);
+    }
+
+    #[test]
+    fn who_does_not_vote_does_not_count() {
+        assert_eq!(judged(7, &[(2, 8), (4, 8), (5, 8)], 2, 3), HashVerdict::Open);
+    }
+
+    #[test]
+    fn what_is_too_long_ago_is_forgotten() {
+        let mut digests = Digests::default();
+        digests.wait(3, NodeId(2), 33);
+        for index in 1..=2 * REMEMBERED as u64 {
+            let said = digests.applied(index, u128::from(index));
+            assert_eq!(said, (index == 3).then_some((NodeId(2), 33)));
+        }
+        assert_eq!(digests.remembered(1), None);
+        assert_eq!(digests.remembered(REMEMBERED as u64 + 1), Some(REMEMBERED as u128 + 1));
+    }
+}

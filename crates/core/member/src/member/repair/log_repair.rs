@@ -1,0 +1,313 @@
+//! Repair of a log that has lost acknowledged entries, while there is no leader to send them. It may not know files.
+//!
+//! The member asks each peer for its inventory: the ids of its entries, and its newest snapshot. Then it extends its log step by
+//! step. It takes the next entries from its own damaged files if they are intact there, and else from any peer. If no peer has
+//! them, it asks for a snapshot that covers them. `raft::repair` says why that is safe.
+//!
+//! Example: m1 has lost entry 5, m2 entry 6, and m3 entry 7. m1 gets entry 5 from m2 and reads the rest from its own files. So do
+//! the others. Each is then as before the damage, and they elect a leader.
+//!
+//! Invariant: **one step is under way at a time, and begins when the step before is durable.** So a repair needs little memory.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{Entries, Entry, Fetch, Index, Input, LogId, NodeId, Reader, Recovered, Span, Spans};
+
+use crate::clock::MILLISECOND;
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::member::health::progress::Progress;
+use crate::member::peers::Connections;
+use crate::member::storage::snapshot_transfer::Transfers;
+use crate::{Batch, DataLoss, Inventory, Members, Now, PeerMessage, RepairMessage};
+
+/// The time between two requests for the inventories, in nanoseconds.
+const INVENTORY_EVERY: u64 = 500 * MILLISECOND;
+/// The time after which another peer is asked for entries or for a snapshot, in nanoseconds.
+const ANSWER_TIMEOUT: u64 = 5_000 * MILLISECOND;
+/// An inventory names at most this many spans. A log has one for each term, and one more for each hole.
+const SPANS_MAX: usize = 4096;
+
+/// Both sides of a repair.
+#[derive(Default)]
+pub(in crate::member) struct LogRepair {
+    /// The intact entries in this member's damaged files.
+    set_aside: Spans,
+    /// The number of the ensemble by those files. Without it, peers that do not know this member yet would refuse it.
+    ensemble_id: Option<u64>,
+    inventories: BTreeMap<NodeId, Inventory>,
+    /// The entries of `set_aside` and of all inventories.
+    known: Spans,
+    inventory_due: u64,
+    step: Option<Step>,
+    /// When a peer is asked for its snapshot again, and the peer that was asked last.
+    snapshot_due: (u64, Option<NodeId>),
+    /// Since when no member has the next entry, in nanoseconds, and the entries that none has.
+    stuck: Option<(u64, Option<DataLoss>)>,
+    /// The peers for which this member reads its disk.
+    reading_for: BTreeSet<NodeId>,
+}
+
+/// Entries that were asked for.
+#[derive(Clone, Copy)]
+struct Step {
+    /// A peer, or this member.
+    source: NodeId,
+    span: Span,
+    until: u64,
+}
+
+impl LogRepair {
+    pub(super) fn new(log: &Recovered<Batch>) -> LogRepair {
+        let ensemble_id = log.set_aside_membership.as_ref().map(|membership| Members::of(membership).ensemble_id);
+        let set_aside = log.set_aside.clone();
+        let ensemble_id = ensemble_id.filter(|id| *id != 0);
+        LogRepair { known: set_aside.clone(), set_aside, ensemble_id, ..LogRepair::default() }
+    }
+
+    /// The acknowledged entries that no connected member has.
+    pub(in crate::member) fn loss(&self) -> Option<DataLoss> {
+        self.stuck.and_then(|(_, loss)| loss)
+    }
+
+    pub(in crate::member) fn connection_lost(&mut self, peer: NodeId) {
+        self.step.take_if(|step| step.source == peer);
+        if self.inventories.remove(&peer).is_some() {
+            self.merge();
+        }
+    }
+
+    fn merge(&mut self) {
+        self.known = self.set_aside.clone();
+        self.known.extend(self.inventories.values().flat_map(|inventory| inventory.spans.as_slice()).copied());
+    }
+
+    /// A source has not given its entries, so the next one gets its turn. A peer names them again in its next inventory.
+    fn give_up(&mut self, step: Step) {
+        match self.inventories.get_mut(&step.source) {
+            Some(inventory) => inventory.spans.remove(step.span.first()),
+            None => self.set_aside.remove(step.span.first()),
+        }
+    }
+
+    pub(in crate::member) fn ensemble_id(&self) -> Option<u64> {
+        self.ensemble_id
+    }
+
+    /// Begins the next step, if one is due.
+    pub(in crate::member) fn continue_log_repair(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        transfers: &Transfers,
+        progress: &Progress,
+        now: Now,
+    ) {
+        let Some(target) = consensus.raft().missing() else {
+            if self.inventory_due > 0 || self.known.last().is_some() {
+                *self = LogRepair { reading_for: std::mem::take(&mut self.reading_for), ..LogRepair::default() };
+            }
+            return;
+        };
+        // A disk may be slow, but it answers.
+        if let Some(late) =
+            self.step.take_if(|step| step.until <= now.nanoseconds && step.source != environment.options.id)
+        {
+            self.give_up(late);
+        }
+        if consensus.soft_state().leader.is_some() && !progress.is_leader_silent(environment, consensus) {
+            self.stuck = None;
+            return;
+        }
+        self.ask_for_inventories(environment, connections, now);
+        let end = consensus.raft().last();
+        if self.step.is_some() || consensus.raft().durable_to() < end.index {
+            return;
+        }
+        let next = self.known.next_toward(end, target);
+        if next.is_some_and(|span| self.ask_for_entries(environment, now, span))
+            || self.ask_for_snapshot(environment, transfers, now, end.index)
+        {
+            self.stuck = None;
+        } else {
+            self.note_stuck(environment, now, end.index.next(), target.index);
+        }
+    }
+
+    fn ask_for_inventories(&mut self, environment: &mut Environment, connections: &Connections, now: Now) {
+        if now.nanoseconds < self.inventory_due {
+            return;
+        }
+        self.inventory_due = now.nanoseconds.saturating_add(INVENTORY_EVERY);
+        for &peer in connections.connected() {
+            if connections.speaks_repair(environment, peer) {
+                environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::WantInventory)));
+            }
+        }
+    }
+
+    /// False if no member has the first entry.
+    fn ask_for_entries(&mut self, environment: &mut Environment, now: Now, mut span: Span) -> bool {
+        let own = environment.options.id;
+        let first = span.first();
+        let weight = environment.applied_per_turn();
+        let sources = self.inventories.iter().map(|(peer, inventory)| (*peer, &inventory.spans));
+        let mut sources = std::iter::once((own, &self.set_aside)).chain(sources);
+        let Some((source, held)) = sources.find_map(|(id, spans)| Some((id, spans.holding(first)?))) else {
+            return false;
+        };
+        span.last = span.last.min(held.last);
+        if source == own {
+            environment.effects.fetch.push(Fetch {
+                reader: Reader::SetAside(own),
+                first,
+                last: span.last.index,
+                weight,
+            });
+        } else {
+            if let Some(intact) = self.set_aside.at_or_after(first).filter(|intact| intact.last.term == first.term) {
+                span.last = span.last.min(intact.previous);
+            }
+            let request = RepairMessage::WantEntries { first, last: span.last.index };
+            environment.effects.send.push((source, PeerMessage::Repair(request)));
+        }
+        self.step = Some(Step { source, span, until: now.nanoseconds.saturating_add(ANSWER_TIMEOUT) });
+        true
+    }
+
+    /// Asks the peers in turn whose snapshot reaches beyond `end`. False if there is none.
+    fn ask_for_snapshot(&mut self, environment: &mut Environment, transfers: &Transfers, now: Now, end: Index) -> bool {
+        let is_receiving = transfers.is_receiving();
+        let (due, asked) = self.snapshot_due;
+        let peers = self.inventories.iter().filter(|(_, inventory)| inventory.snapshot > end).map(|(peer, _)| *peer);
+        let Some(peer) = peers.min_by_key(|peer| (Some(*peer) <= asked, *peer)) else { return false };
+        if due <= now.nanoseconds && !is_receiving {
+            self.snapshot_due = (now.nanoseconds.saturating_add(ANSWER_TIMEOUT), Some(peer));
+            environment.effects.send.push((peer, PeerMessage::WantState { above: end.next().0 }));
+        }
+        true
+    }
+
+    /// Names the lost entries, once the peers have had the time to connect and to answer.
+    fn note_stuck(&mut self, environment: &mut Environment, now: Now, first: Index, last: Index) {
+        let LogRepair { stuck, known, .. } = self;
+        let (since, named) = stuck.get_or_insert((now.nanoseconds, None));
+        if now.nanoseconds < since.saturating_add(2 * INVENTORY_EVERY) {
+            return;
+        }
+        let (first, last) = known.first_gap(first, last).unwrap_or((first.min(last), last));
+        let loss = DataLoss::Unreadable { first: first.0, last: last.0 };
+        if named.replace(loss) != Some(loss) {
+            environment.diary.note(crate::DiaryKind::Damage, loss.to_string());
+            environment.status_due = true;
+        }
+    }
+
+    /// A source has answered, without entries if it cannot read them.
+    fn take_entries(&mut self, consensus: &mut Consensus, source: NodeId, first: LogId, entries: Entries<Batch>) {
+        let Some(step) = self.step.take_if(|step| (step.source, step.span.first()) == (source, first)) else {
+            return;
+        };
+        consensus.step(Input::Repair(step.span, entries));
+        if consensus.raft().last() == step.span.previous {
+            self.give_up(step);
+        }
+    }
+
+    /// Handles a peer's message. `snapshot` is the last entry of the snapshot that this member can offer, or zero.
+    pub(in crate::member) fn handle_repair(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        from: NodeId,
+        message: RepairMessage,
+        snapshot: Index,
+    ) {
+        match message {
+            RepairMessage::WantInventory => {
+                // A snapshot has a connection of its own. So the peer checks its commits before it learns of that snapshot.
+                if snapshot > Index::ZERO {
+                    consensus.send_term_starts(environment, connections, from);
+                }
+                let answer = RepairMessage::Inventory(self.inventory(consensus, snapshot));
+                environment.effects.send.push((from, PeerMessage::Repair(answer)));
+            }
+            RepairMessage::Inventory(inventory) if consensus.raft().missing().is_some() => {
+                self.inventories.insert(from, inventory);
+                self.merge();
+            }
+            RepairMessage::TermStarts(starts) => consensus.adopt_term_starts(environment, &starts),
+            RepairMessage::Inventory(_) => {}
+            RepairMessage::WantEntries { first, last } => self.read_for_peer(environment, consensus, from, first, last),
+            RepairMessage::Entries { first, entries } => self.take_entries(consensus, from, first, entries),
+        }
+    }
+
+    fn inventory(&self, consensus: &Consensus, snapshot: Index) -> Inventory {
+        let mut spans = consensus.raft().spans();
+        spans.extend(self.set_aside.as_slice().iter().copied());
+        let newest = &spans.as_slice()[spans.as_slice().len().saturating_sub(SPANS_MAX)..];
+        Inventory { snapshot, spans: newest.iter().copied().collect() }
+    }
+
+    fn read_for_peer(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        peer: NodeId,
+        first: LogId,
+        last: Index,
+    ) {
+        let is_in_log = consensus.raft().holds(first) && first.index > consensus.raft().positions().base.index;
+        let (reader, end) = if is_in_log {
+            let on_disk = consensus.raft().fetch_after(Reader::Driver, first.index.previous(), 0);
+            (Reader::Repair(peer), on_disk.map(|fetch| fetch.last))
+        } else {
+            (Reader::SetAside(peer), self.set_aside.holding(first).map(|span| span.last.index))
+        };
+        if let Some(end) = end {
+            if self.reading_for.insert(peer) {
+                environment.effects.fetch.push(Fetch {
+                    reader,
+                    first,
+                    last: last.min(end),
+                    weight: environment.applied_per_turn(),
+                });
+            }
+            return;
+        }
+        let held = is_in_log.then(|| consensus.raft().entries_after(first.index.previous())).into_iter().flatten();
+        let wanted = held.take_while(|(index, entry)| *index <= last && entry.term == first.term);
+        let entries = first_entries(wanted.map(|(_, entry)| entry), environment.applied_per_turn());
+        environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::Entries { first, entries })));
+    }
+
+    /// A read for the repair of the log of `member` has ended, without entries if it failed.
+    pub(in crate::member) fn fetched_for_log_repair(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        member: NodeId,
+        first: LogId,
+        entries: Entries<Batch>,
+    ) {
+        if member == environment.options.id {
+            return self.take_entries(consensus, member, first, entries);
+        }
+        self.reading_for.remove(&member);
+        let entries = first_entries(entries.iter(), environment.applied_per_turn());
+        environment.effects.send.push((member, PeerMessage::Repair(RepairMessage::Entries { first, entries })));
+    }
+}
+
+/// The first entries, up to a weight. The first one always fits.
+fn first_entries<'a>(entries: impl Iterator<Item = &'a Entry<Batch>>, most: usize) -> Entries<Batch> {
+    let mut weight = 0;
+    let fitting = entries.enumerate().take_while(|(position, entry)| {
+        weight += entry.weight();
+        *position == 0 || weight <= most
+    });
+    fitting.map(|(_, entry)| entry.clone()).collect()
+}

@@ -1,0 +1,131 @@
+//! Warnings about the quota, and the details of its refusals. The leader enforces the quota in `leader::quota`.
+
+use std::collections::BTreeMap;
+
+use crate::clock::MILLISECOND;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::{DiaryKind, Failure, Limits, Now, ProtocolId, Reason, Usage};
+
+/// The diary tells of refusals of one protocol's requests at most this often.
+const REFUSALS_NOTED_EVERY: u64 = 300_000 * MILLISECOND;
+
+/// How full the state was when that was last looked at.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum QuotaState {
+    #[default]
+    BelowSoft,
+    AboveSoft,
+    Full,
+}
+
+impl QuotaState {
+    /// Looks again; what is to be written in the diary if that changed. A mark counts as left only a little below it, so
+    /// that a state that stays near it does not fill the diary.
+    fn look(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
+        let soft = limits.quota_soft_bytes;
+        let hard = limits.quota_hard_bytes;
+        let left = |mark: u64| bytes < mark - mark / 32;
+        let now = match *self {
+            _ if bytes >= hard => QuotaState::Full,
+            QuotaState::Full if !left(hard) => QuotaState::Full,
+            _ if bytes >= soft => QuotaState::AboveSoft,
+            QuotaState::AboveSoft | QuotaState::Full if !left(soft) => QuotaState::AboveSoft,
+            _ => QuotaState::BelowSoft,
+        };
+        if now == *self {
+            return None;
+        }
+        *self = now;
+        let text = match now {
+            QuotaState::Full => format!(
+                "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols with more than a sixteenth of it cannot \
+                 add data: delete keys or raise the quota"
+            ),
+            QuotaState::AboveSoft => format!(
+                "data size {bytes} exceeds quota.soft_bytes = {soft}; at quota.hard_bytes = {hard} writes that add data are \
+                 refused"
+            ),
+            QuotaState::BelowSoft => {
+                format!("data size {bytes} is below quota.soft_bytes = {soft} again")
+            }
+        };
+        Some((DiaryKind::Quota, text))
+    }
+}
+
+/// The quota warnings that the diary already has.
+#[derive(Default)]
+pub(super) struct QuotaWarnings {
+    fill: QuotaState,
+    /// When the diary last told of a refused request of each protocol, in nanoseconds.
+    refusals_noted: BTreeMap<Option<ProtocolId>, u64>,
+}
+
+impl QuotaWarnings {
+    /// Notes in the diary when the committed state has crossed the soft or the hard quota.
+    pub(super) fn check_quota(&mut self, environment: &mut Environment, machine: &StateMachine) {
+        if let Some((kind, text)) =
+            self.fill.look(&environment.options.limits, environment.options.limits.counted_bytes(machine.state()))
+        {
+            environment.diary.note(kind, format!("{text}. Bytes by protocol: {}", usage(environment, machine)));
+            environment.status_due = true;
+        }
+    }
+
+    /// Adds to each refusal by the quota among the answers which limit it is and which protocols hold the bytes. The diary tells it
+    /// too, because some protocols can send their clients only a code.
+    pub(super) fn explain_quota_refusals(&mut self, environment: &mut Environment, machine: &StateMachine, now: Now) {
+        for (_, answer) in &mut environment.effects.answers {
+            let Err(Failure::NotApplied(reason) | Failure::Unknown(reason)) = answer else { continue };
+            let Reason::OverQuota { limit, details, .. } = reason else { continue };
+            details.usage = Usage::of(machine.state(), &environment.protocols, &environment.options.limits);
+            let protocol = details.protocol;
+            let all = &details.usage.0;
+            let own = all.iter().find(|usage| Some(usage.protocol) == protocol);
+            // The leader names only the value. An import reaches the limit of a protocol other than its own.
+            let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
+            let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
+            let is_shared = *limit == environment.options.limits.quota_hard_bytes;
+            details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
+            details.row_bytes = if is_shared { environment.options.limits.quota_row_bytes } else { 0 };
+            let name = own.map_or("a protocol", |usage| usage.name);
+            if self.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY) {
+                self.refusals_noted.insert(protocol, now.nanoseconds);
+                environment.diary.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
+            }
+        }
+    }
+}
+
+/// The committed data of each protocol.
+pub(in crate::member) fn usage(environment: &Environment, machine: &StateMachine) -> Usage {
+    Usage::of(machine.state(), &environment.protocols, &environment.options.limits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marks_are_told_once_when_they_are_crossed_and_once_when_they_are_left() {
+        let limits = Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..Limits::default() };
+        let mut fill = QuotaState::default();
+        let mut told = Vec::new();
+        for bytes in [0, 319, 320, 315, 330, 640, 700, 630, 619, 311, 310, 309, 640, 0] {
+            if let Some((kind, _)) = fill.look(&limits, bytes) {
+                assert_eq!(kind, DiaryKind::Quota);
+                told.push((bytes, fill));
+            }
+        }
+        let expected = [
+            (320, QuotaState::AboveSoft),
+            (640, QuotaState::Full),
+            (619, QuotaState::AboveSoft),
+            (309, QuotaState::BelowSoft),
+            (640, QuotaState::Full),
+            (0, QuotaState::BelowSoft),
+        ];
+        assert_eq!(told, expected);
+    }
+}

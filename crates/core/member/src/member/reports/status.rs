@@ -1,0 +1,88 @@
+//! Assembly of the member's status. Nothing is decided by it.
+
+use raft::{NodeId, RaftStatus, Role};
+
+use crate::member::common::environment::Environment;
+use crate::member::consensus::Consensus;
+use crate::member::health::progress::Progress;
+use crate::member::leader::Leader;
+use crate::member::membership::state::MembershipState;
+use crate::member::peers::Connections;
+use crate::member::repair::digests::Digests;
+use crate::member::repair::state_repair::StateRepair;
+use crate::member::requests::Requests;
+use crate::member::storage::disk_space::Space;
+use crate::{Counters, MemberAddress, MemberStatus};
+
+/// The status of each member of the ensemble.
+pub(in crate::member) fn members(
+    environment: &Environment,
+    connections: &Connections,
+    membership_state: &MembershipState,
+    space: &Space,
+    core: &RaftStatus,
+) -> Vec<MemberStatus> {
+    let matched = |id| match &core.leading {
+        Some(_) if id == environment.options.id => Some(core.last.index.0),
+        Some(leading) => leading.peers.get(&id).map(|peer| peer.matched.0),
+        None => None,
+    };
+    let certain = membership_state.members();
+    let mut known: Vec<&MemberAddress> = certain.list.iter().map(|entry| &entry.address).collect();
+    if known.is_empty() {
+        // Nothing is known for certain yet but what the configuration says.
+        known = environment.options.members.iter().collect();
+    }
+    let members = known.into_iter().map(|member| MemberStatus {
+        id: member.id,
+        name: member.name.clone(),
+        peer: member.peer.clone(),
+        client: member.client.clone(),
+        voter: membership_state.applied().is_voter(member.id),
+        priority: member.priority,
+        connected: member.id == environment.options.id || connections.is_connected(member.id),
+        matched: matched(member.id),
+        round_trips: environment.diary.round_trips(member.id),
+        disk_full: space.is_peer_short(environment, member.id),
+        release: connections.release_of(environment, member.id),
+    });
+    members.collect()
+}
+
+/// Collects the counters of all rooms.
+pub(in crate::member) fn counters(
+    environment: &Environment,
+    repair: &StateRepair,
+    digests: &Digests,
+    leader: &Leader,
+    requests: &Requests,
+) -> Counters {
+    Counters {
+        healed: repair.healed(),
+        digests: digests.compared(),
+        barriers: requests.barriers(),
+        forwarded: requests.forwarder.forwarded(),
+        failed: requests.forwarder.failed(),
+        leader_changes: environment.diary.leader_changes(),
+        ..leader.counters()
+    }
+}
+
+pub(in crate::member) fn stall_in_words(
+    environment: &Environment,
+    consensus: &Consensus,
+    progress: &Progress,
+    diverged: bool,
+) -> Option<String> {
+    let why = progress.stall(environment, consensus)?;
+    let leader = leader_in_reach(consensus, diverged)?;
+    Some(format!("{} leads in term {}, but {why}", environment.diary.name(leader), consensus.soft_state().term.0))
+}
+
+/// Whom clients are told of. Whoever is not to be served here is to look for another member, and so is one whose member
+/// asks for an election: the leader that it knew of may lead on, but not for it. That it is connected again says nothing,
+/// for its process may be another one; what it says as a leader does.
+pub(in crate::member) fn leader_in_reach(consensus: &Consensus, diverged: bool) -> Option<NodeId> {
+    let serves = !diverged && consensus.conflict().is_none();
+    consensus.soft_state().leader.filter(|_| serves && consensus.soft_state().role != Role::PreCandidate)
+}

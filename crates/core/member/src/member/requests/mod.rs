@@ -1,0 +1,267 @@
+//! The requests of this member's clients: forwards them to the leader, and routes the leader's responses back.
+//!
+//! The leader's own requests take the same path as those of other members.
+//!
+//! This room may import `common`, `peers`, `apply` and `consensus`.
+
+mod forwarding;
+mod in_doubt;
+mod numbered;
+mod tracer;
+mod window;
+
+use bytes::Bytes;
+use raft::{NodeId, SoftState};
+use state::LeaseId;
+
+use self::forwarding::Forwarder;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::event::RequestTag;
+use crate::member::common::request::{Requester, Response};
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::message::{Decline, LeaderRequest, LeaderResponse};
+use crate::release::FIRST_VERSION;
+use crate::{Now, PeerMessage, ProtocolId, Reason, Refused, StreamId};
+
+/// What a former leader does not decline within so many times `timing.election_max` has an unknown outcome.
+const DOUBTED_TIMEOUTS: u64 = 2;
+
+/// The routing of requests and responses between members.
+pub(super) struct Requests {
+    /// The requests under way. This part hides its own data.
+    pub(super) forwarder: Forwarder,
+    /// After a refusal by the leader, forwarding waits until this time in nanoseconds, or until the soft state changes.
+    forward_again_at: u64,
+    /// A renewal or an urgent request came since the last drain.
+    has_sign_of_life: bool,
+    /// The number of read barriers that clients have requested.
+    barriers: u64,
+}
+
+/// The reasons for which this member's state may be too old to serve a request.
+#[derive(Clone, Copy)]
+pub(super) struct Staleness {
+    /// The member applies nothing until a long snapshot transfer ends.
+    pub(super) is_far_behind: bool,
+    /// The member has lacked a committed entry for longer than a request may wait.
+    pub(super) is_lag_overdue: bool,
+}
+
+impl Requests {
+    /// `first_number` must lie above every request number that this member used before a restart.
+    pub(super) fn new(environment: &Environment, first_number: u64) -> Requests {
+        let limits = &environment.options.limits;
+        let mut forwarder = Forwarder::new(first_number, environment.request_timeout(), limits.protocol_window_bytes());
+        forwarder.tracer.threshold = crate::trace::threshold(limits);
+        Requests { forwarder, forward_again_at: 0, has_sign_of_life: false, barriers: 0 }
+    }
+
+    pub(super) fn barriers(&self) -> u64 {
+        self.barriers
+    }
+
+    /// The duration from which a request leaves a trace, in nanoseconds.
+    pub(super) fn trace_threshold(&self) -> u64 {
+        self.forwarder.tracer.threshold
+    }
+
+    /// Sets the time that traces record.
+    pub(super) fn set_now(&mut self, now: Now) {
+        self.forwarder.tracer.now = now.nanoseconds;
+    }
+
+    /// Queues a client's request for the leader, or refuses it if this member's state is too old.
+    pub(super) fn post(
+        &mut self,
+        environment: &Environment,
+        now: Now,
+        tag: RequestTag,
+        stream: StreamId,
+        question: LeaderRequest,
+        staleness: Staleness,
+    ) {
+        // The leader alone answers for leases, so this member's state does not matter to them.
+        if staleness.is_far_behind && !matches!(question, LeaderRequest::Lease { .. }) {
+            return self.forwarder.refuse(tag, stream, Reason::Behind);
+        }
+        let is_urgent = environment.is_urgent(&question);
+        let needs_state = matches!(question, LeaderRequest::Decide { .. } | LeaderRequest::Barrier);
+        if needs_state && !is_urgent && staleness.is_lag_overdue {
+            return self.forwarder.refuse(tag, stream, Reason::NoLeader);
+        }
+        self.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
+        self.forwarder.post(now.nanoseconds, tag, stream, question, is_urgent);
+    }
+
+    pub(super) fn count_barrier(&mut self) {
+        self.barriers += 1;
+    }
+
+    /// Whether a renewal or an urgent request was posted since the last call.
+    pub(super) fn take_sign_of_life(&mut self) -> bool {
+        std::mem::take(&mut self.has_sign_of_life)
+    }
+
+    /// Ends the pause that follows a refusal by the leader.
+    pub(super) fn retry_now(&mut self) {
+        self.forward_again_at = 0;
+    }
+
+    /// The leader, if requests should be sent to it now.
+    pub(super) fn due_leader(&self, consensus: &Consensus, now: Now) -> Option<NodeId> {
+        consensus
+            .soft_state()
+            .leader
+            .filter(|_| self.forwarder.has_unsent() && now.nanoseconds >= self.forward_again_at)
+    }
+
+    /// Takes the unsent requests when this member is the leader. Each has its number, and whether it is urgent.
+    pub(super) fn take_local(&mut self) -> Vec<(u64, LeaderRequest, bool)> {
+        assert!(self.forwarder.has_unsent(), "requests are taken only when some are due");
+        self.forwarder.send(false)
+    }
+
+    /// Sends the unsent requests to the leader, if it is a connected peer.
+    pub(super) fn forward(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        machine: &StateMachine,
+        now: Now,
+        leader: NodeId,
+    ) {
+        assert!(consensus.soft_state().leader == Some(leader), "requests go only to the current leader");
+        if !connections.is_connected(leader) {
+            return;
+        }
+        let is_first = connections.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
+        let is_recent = connections.is_recent(leader);
+        for (number, mut question, _) in self.forwarder.send(true) {
+            if let LeaderRequest::Decide { client, stream, .. } = &mut question
+                && (!is_recent || *stream != StreamId::NONE)
+            {
+                *client = 0;
+            }
+            if is_first && question == LeaderRequest::FinishUpgrade {
+                let why = "the leader runs an older version: upgrade all members first".to_owned();
+                self.told(
+                    environment,
+                    consensus,
+                    machine,
+                    now,
+                    leader,
+                    (number, LeaderResponse::Refused(Refused::Invalid(why))),
+                );
+                continue;
+            }
+            let term = consensus.soft_state().term.0;
+            environment.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
+        }
+    }
+
+    /// Another member leads, or none does. The leader before may still tell which questions it did not take.
+    pub(super) fn mark_requests_in_doubt(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        now: Now,
+        former: &SoftState,
+    ) {
+        let leader = former.leader.filter(|id| *id != environment.options.id && connections.is_connected(*id));
+        let timeout = environment.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
+        let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
+        if let (Some(leader), Some(number)) = (leader, probe) {
+            let term = former.term.0;
+            let question = LeaderRequest::Barrier;
+            environment.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
+        }
+    }
+
+    /// An answer of the leader to a question of this member.
+    pub(super) fn told(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        now: Now,
+        from: NodeId,
+        (number, outcome): (u64, LeaderResponse),
+    ) {
+        if let Some((former, next)) = self.forwarder.probe_answered(number) {
+            if let Some(next) = next {
+                send_last_probe(environment, former, next);
+            }
+            return;
+        }
+        let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
+        if declined && consensus.soft_state().leader == Some(from) && self.forwarder.awaits(number) {
+            // Whoever declines is about to say who leads, or will lead on (a hand-over that failed).
+            self.forward_again_at = now.nanoseconds.saturating_add(environment.options.pacing().heartbeat);
+        }
+        self.forwarder.told(number, outcome, machine.applied().0);
+    }
+
+    /// Delivers this leader's responses, to its own clients or to the peers that forwarded the requests.
+    pub(super) fn respond_from(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        machine: &StateMachine,
+        now: Now,
+        told: impl IntoIterator<Item = Response>,
+    ) {
+        for (asker, outcome) in told {
+            if asker.member == environment.options.id {
+                self.told(environment, consensus, machine, now, asker.member, (asker.number, outcome));
+            } else {
+                tell(environment, connections, asker, outcome);
+            }
+        }
+    }
+
+    /// Moves the finished answers and their traces into the effects.
+    pub(super) fn flush(&mut self, environment: &mut Environment) {
+        environment.effects.answers = self.forwarder.take_answers();
+        environment.effects.request_traces = std::mem::take(&mut self.forwarder.tracer.traces);
+    }
+}
+
+/// Forwards lease keepalives that need no response to the leader.
+pub(super) fn forward_touch(
+    environment: &mut Environment,
+    consensus: &Consensus,
+    connections: &Connections,
+    leases: Vec<LeaseId>,
+) {
+    match consensus.soft_state().leader {
+        Some(leader) if connections.is_connected(leader) => {
+            environment.effects.send.push((leader, PeerMessage::Touch { leases }));
+        }
+        // Without a leader nobody counts the time; the grace of the next one covers these touches.
+        _ => {}
+    }
+}
+
+/// Asks a former leader something that it declines, behind all decisions that it was asked for: only another one travels in
+/// their lane. It is never made, for nobody leads in term 0.
+fn send_last_probe(environment: &mut Environment, to: NodeId, number: u64) {
+    let question =
+        LeaderRequest::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
+    environment.effects.send.push((to, PeerMessage::Forward { number, term: 0, question }));
+}
+
+pub(super) fn tell(
+    environment: &mut Environment,
+    connections: &Connections,
+    asker: Requester,
+    outcome: LeaderResponse,
+) {
+    let outcome = if connections.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
+    if let Some(outcome) = outcome {
+        environment.effects.send.push((asker.member, PeerMessage::ForwardResponse { number: asker.number, outcome }));
+    }
+}

@@ -1,0 +1,80 @@
+//! Flow control of forwarding: a window of unanswered bytes for each protocol. The rest waits here, where connections take turns.
+//! So one protocol's requests fill neither the connection to the leader nor the leader's memory. It may not know what is asked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ProtocolId;
+use crate::member::common::fair_queue::FairQueue;
+use crate::member::common::request::Flow;
+use crate::message::LeaderRequest;
+
+/// What a request counts for beside its bytes, so that small ones are bounded too.
+const REQUEST_BYTES: usize = 256;
+
+/// Invariant: the requests of one stream enter the window in their order.
+#[derive(Clone, Debug)]
+pub(super) struct Window {
+    /// Bytes of one protocol from which on its requests wait.
+    limit: usize,
+    protocols: BTreeMap<ProtocolId, Open>,
+    /// The numbers of the requests that wait.
+    held: BTreeSet<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Open {
+    /// Bytes of the requests in the window.
+    bytes: usize,
+    /// Numbers and bytes. Requests that failed while they waited are skipped later.
+    waiting: FairQueue<Flow, (u64, usize)>,
+}
+
+impl Window {
+    pub(super) fn new(limit: usize) -> Window {
+        Window { limit, protocols: BTreeMap::new(), held: BTreeSet::new() }
+    }
+
+    /// Whether a new question may be sent now. If not, [`Window::leave`] gives it later.
+    pub(super) fn enter(&mut self, number: u64, question: &LeaderRequest, is_urgent: bool) -> bool {
+        let LeaderRequest::Decide { protocol, client, stream, request } = question else { return true };
+        let flow = Flow::of(*client, *stream);
+        let bytes = request.len() + REQUEST_BYTES;
+        let open = self.protocols.entry(*protocol).or_default();
+        let has_room = open.bytes < self.limit && open.waiting.is_empty();
+        if has_room || (is_urgent && !open.waiting.contains(flow)) {
+            open.bytes += bytes;
+            return true;
+        }
+        open.waiting.push(flow, (number, bytes), false);
+        self.held.insert(number);
+        false
+    }
+
+    /// A question was answered or failed. Those that may be sent in its place join `unsent`.
+    pub(super) fn leave(&mut self, number: u64, question: &LeaderRequest, unsent: &mut BTreeSet<u64>) {
+        let LeaderRequest::Decide { protocol, request, .. } = question else { return };
+        if self.held.remove(&number) {
+            return;
+        }
+        let open = self.protocols.get_mut(protocol).expect("a request that leaves has entered");
+        open.bytes -= request.len() + REQUEST_BYTES;
+        while open.bytes < self.limit
+            && let Some((next, bytes)) = open.waiting.pop(|(_, bytes)| *bytes as u64)
+        {
+            if self.held.remove(&next) {
+                open.bytes += bytes;
+                unsent.insert(next);
+            }
+        }
+    }
+
+    /// Whether a question waits for room.
+    pub(super) fn holds(&self, number: u64) -> bool {
+        self.held.contains(&number)
+    }
+
+    /// All questions are gone.
+    pub(super) fn clear(&mut self) {
+        *self = Window::new(self.limit);
+    }
+}

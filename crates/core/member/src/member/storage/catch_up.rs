@@ -1,0 +1,179 @@
+//! A member that catches up by a snapshot while writes go on: the log that the leader keeps for it, and the requests that it
+//! refuses meanwhile. It may not know files or connections.
+//!
+//! Invariant: **the log goes on from a snapshot that is being sent.** Otherwise the member needs the next snapshot when this one
+//! has arrived, and so on for as long as clients write. The leader postpones the compaction of its log for up to
+//! [`Limits::catch_up_log_bytes`](crate::Limits::catch_up_log_bytes), and not at all on a full or damaged disk.
+
+use std::collections::BTreeSet;
+
+use raft::{Index, Input, LogId, NodeId, SnapshotMeta};
+
+use super::archiving::Backup;
+use super::disk_space::Space;
+use super::snapshot_transfer::Transfers;
+use crate::clock::MILLISECOND;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::event::SnapshotTransferStep;
+use crate::member::consensus::Consensus;
+use crate::member::peers::Connections;
+use crate::{DiaryKind, Now};
+
+/// Requests wait for a snapshot that arrives within this time, in nanoseconds. During a longer transfer they are refused.
+const SHORT_TRANSFER: u64 = 1_000 * MILLISECOND;
+
+/// Bytes by which the log may grow while a compaction waits for the continuous backup.
+const BACKUP_LAG_BYTES: u64 = 64 << 20;
+
+/// Who catches up with whom.
+#[derive(Default)]
+pub(in crate::member) struct CatchUp {
+    /// Members to which this leader sent a snapshot or entries from its disk, and which may still need the log behind those.
+    followers: BTreeSet<NodeId>,
+    /// The compaction that waits for them.
+    postponed: Option<Postponed>,
+    /// The snapshot that this member receives.
+    receiving: Option<Receiving>,
+}
+
+struct Postponed {
+    /// Up to where the log is to go.
+    covered: SnapshotMeta,
+    /// Bytes of the log that were applied since the first compaction was postponed.
+    applied_bytes: u64,
+}
+
+struct Receiving {
+    /// The last entry that was applied when it began. A member that applies more does not wait for it.
+    applied: Index,
+    /// From when on the transfer counts as long, in nanoseconds. `None`: it does.
+    long_from: Option<u64>,
+}
+
+impl CatchUp {
+    pub(in crate::member) fn keep_log_for(&mut self, follower: NodeId) {
+        self.followers.insert(follower);
+    }
+
+    /// An entry of so many bytes was applied.
+    pub(in crate::member) fn applied(&mut self, bytes: usize) {
+        if let Some(postponed) = &mut self.postponed {
+            postponed.applied_bytes += bytes as u64;
+        }
+    }
+
+    /// The snapshot up to which the log was to go may be gone.
+    pub(super) fn cancel_compaction(&mut self) {
+        self.postponed = None;
+    }
+
+    /// Has the newest snapshot sent to a member.
+    pub(super) fn send_snapshot(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        to: NodeId,
+    ) {
+        self.keep_log_for(to);
+        consensus.send_term_starts(environment, connections, to);
+        environment.effects.send_snapshot.push(to);
+    }
+
+    pub(in crate::member) fn snapshot_sent(
+        &mut self,
+        consensus: &mut Consensus,
+        to: NodeId,
+        at: LogId,
+        delivered: bool,
+    ) {
+        if !delivered {
+            self.followers.remove(&to);
+        }
+        consensus.step(Input::SnapshotSent { to, at, delivered });
+    }
+
+    /// Schedules a compaction up to this snapshot, for [`CatchUp::compact_postponed`].
+    pub(super) fn postpone(&mut self, covered: SnapshotMeta) {
+        let applied_bytes = self.postponed.take().map_or(0, |postponed| postponed.applied_bytes);
+        self.postponed = Some(Postponed { covered, applied_bytes });
+    }
+
+    /// Compacts the log up to this snapshot, also if a member needs that part.
+    pub(super) fn compact_now(&mut self, consensus: &mut Consensus, covered: SnapshotMeta) {
+        self.postponed = None;
+        consensus.step(Input::Compact(covered));
+    }
+
+    /// Marks the incoming transfer as long once [`SHORT_TRANSFER`] has passed.
+    pub(super) fn check_receiving(&mut self, environment: &mut Environment, now: Now) {
+        if let Some(receiving) = &mut self.receiving {
+            environment.status_due |= receiving.long_from.take_if(|from| *from <= now.nanoseconds).is_some();
+        }
+    }
+
+    pub(super) fn compact_postponed(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        space: &Space,
+        transfers: &Transfers,
+        backup: &Backup,
+    ) {
+        let Some(Postponed { covered, applied_bytes }) = &self.postponed else { return };
+        let peers = consensus.raft().status().leading.map(|leading| leading.peers).unwrap_or_default();
+        let lacks = |id: &NodeId| peers.get(id).is_some_and(|peer| peer.matched < covered.last.index);
+        let limit = environment.options.limits.catch_up_log_bytes;
+        let is_too_much = *applied_bytes >= limit;
+        // A transfer goes on after a broken connection.
+        let is_there = |id: &NodeId| connections.is_connected(*id) || transfers.is_sending_to(*id);
+        let needing: BTreeSet<NodeId> = self.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
+        let is_unsaved = backup.status().is_some_and(|backup| backup.reached < covered.last.index.0);
+        let is_needed = !needing.is_empty() || (is_unsaved && *applied_bytes < BACKUP_LAG_BYTES);
+        if is_needed && !is_too_much && !space.is_short() {
+            return;
+        }
+        let covered = covered.clone();
+        for id in needing.into_iter().filter(|_| is_too_much) {
+            let name = environment.diary.name(id);
+            let line = format!(
+                "compacts log that {name} still needs: limits.catch_up_log_bytes = {limit} reached. Raise it, or \
+                 limits.transfer_bytes_per_second"
+            );
+            environment.diary.note(DiaryKind::Snapshot, line);
+            self.followers.remove(&id);
+        }
+        self.compact_now(consensus, covered);
+    }
+
+    /// Notes how a snapshot gets on that this member receives.
+    pub(in crate::member) fn snapshot_arrives(
+        &mut self,
+        environment: &Environment,
+        machine: &StateMachine,
+        now: Now,
+        step: &SnapshotTransferStep,
+    ) {
+        let left = match step {
+            SnapshotTransferStep::Began { total } => *total,
+            SnapshotTransferStep::Resumed { at, total } => total.saturating_sub(*at),
+            SnapshotTransferStep::At(_) => return,
+            SnapshotTransferStep::Broke { .. } | SnapshotTransferStep::Done | SnapshotTransferStep::Failed { .. } => {
+                self.receiving = None;
+                return;
+            }
+        };
+        let per_second = environment.options.limits.transfer_bytes_per_second;
+        let is_long = per_second != 0 && left > per_second;
+        let long_from = (!is_long).then(|| now.nanoseconds.saturating_add(SHORT_TRANSFER));
+        self.receiving = Some(Receiving { applied: machine.applied(), long_from });
+    }
+
+    /// Whether a request would time out here, because this member applies nothing until a long transfer ends.
+    pub(in crate::member) fn is_far_behind(&self, machine: &StateMachine, is_leading: bool) -> bool {
+        let waits = |receiving: &Receiving| receiving.long_from.is_none() && receiving.applied == machine.applied();
+        self.receiving.as_ref().is_some_and(waits) && !is_leading
+    }
+}

@@ -1,0 +1,187 @@
+//! Budget of a small disk: less history, and earlier snapshots, so that only live data can fill it. It may not know files.
+//!
+//! The *room* of a member is its own files and the free space. Three snapshots of the live data, the log's reserve and two segments
+//! come first. History and log share the rest. Every snapshot holds the history, so the leader keeps only as much as the smallest
+//! disk of a voter takes. `disk_space` has the rules for a disk that is full all the same.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use raft::NodeId;
+use state::State;
+
+use super::disk_space::Space;
+use crate::member::apply::StateMachine;
+use crate::member::common::environment::Environment;
+use crate::member::common::quorum::is_majority;
+use crate::member::consensus::Consensus;
+use crate::member::membership::state::MembershipState;
+use crate::member::peers::Connections;
+use crate::release::HISTORY_ROOM_VERSION;
+use crate::{DiaryKind, DiskUsage, Limits, PeerMessage};
+
+/// The largest room of this many measurements counts. A file that is just removed is in neither sum, and a compaction is for good.
+const MEASUREMENTS: usize = 16;
+/// The history's part of the rest. Three snapshots hold it, and the log grows while they are written. What is beyond four times
+/// `limits.snapshot_log_bytes` counts twice.
+const HISTORY_PART: u64 = 12;
+/// The part of the rest that is logged between two snapshots. The log reaches back over two of these.
+const LOG_PART: u64 = 8;
+/// The history that stays while writes are refused for lack of space.
+const LAST_HISTORY_BYTES: u64 = 64 << 10;
+
+/// What this member knows of the sizes of the disks.
+#[derive(Clone, Debug, Default)]
+pub(in crate::member) struct Disks {
+    usage: Option<DiskUsage>,
+    budget: Budget,
+    /// The newest last.
+    rooms: VecDeque<u64>,
+    /// [`Budget::history_bytes`] of the connected members that have told it.
+    peers: BTreeMap<NodeId, u64>,
+    /// The disk has been small for the history since the start, so the peers hear of each measurement.
+    is_small: bool,
+    /// The diary has told that the disk limits the history.
+    is_noted: bool,
+}
+
+/// What one disk allows.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::member) struct Budget {
+    /// Of all protocols together.
+    history_bytes: u64,
+    /// Between two snapshots.
+    pub(in crate::member) log_bytes: u64,
+    /// The disk is too small to keep the snapshot before the newest.
+    pub(in crate::member) keeps_one_snapshot: bool,
+    /// The log can grow only a little, so all of it goes that a snapshot covers and no member catches up from.
+    pub(in crate::member) is_tight: bool,
+}
+
+impl Default for Budget {
+    fn default() -> Budget {
+        Budget { history_bytes: u64::MAX, log_bytes: u64::MAX, keeps_one_snapshot: false, is_tight: false }
+    }
+}
+
+impl Budget {
+    fn of(usage: DiskUsage, room: u64, state: &State, limits: &Limits) -> Budget {
+        let live_bytes = state.bytes() + state.decision_bytes();
+        let segment = limits.segment_bytes;
+        let reserve = segment.saturating_mul(limits.reserve_segments as u64);
+        let rest = room.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
+        let for_log = usage.free_bytes.saturating_add(usage.reserve_bytes).saturating_sub(reserve);
+        let is_tight = for_log < (room / 4).min(4 * segment);
+        // More snapshots would free no segment, or would write large data again and again.
+        let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
+        let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
+        // The log keeps purged segments, so no snapshot gets their room.
+        let for_snapshots = usage.free_bytes.saturating_add(usage.snapshot_bytes);
+        Budget {
+            history_bytes: (rest.saturating_add(ample) / HISTORY_PART).max(least_history_bytes(limits)),
+            log_bytes: if is_tight { least } else { least.max(rest / LOG_PART) },
+            keeps_one_snapshot: rest < least || for_snapshots < 3 * (live_bytes + state.history_bytes()),
+            is_tight,
+        }
+    }
+}
+
+impl Disks {
+    pub(in crate::member) fn usage(&self) -> Option<DiskUsage> {
+        self.usage
+    }
+
+    pub(in crate::member) fn budget(&self) -> Budget {
+        self.budget
+    }
+
+    pub(in crate::member) fn disk_measured(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+        usage: DiskUsage,
+    ) {
+        let peers_understand = membership_state.level().version >= HISTORY_ROOM_VERSION;
+        let limits = &environment.options.limits;
+        let state = machine.state();
+        if self.rooms.len() == MEASUREMENTS {
+            self.rooms.pop_front();
+        }
+        self.rooms
+            .push_back(usage.free_bytes.saturating_add(usage.log_bytes + usage.reserve_bytes + usage.snapshot_bytes));
+        let room = self.rooms.iter().copied().max().unwrap_or_default();
+        self.budget = Budget::of(usage, room, state, limits);
+        self.usage = Some(usage);
+        let bytes = self.budget.history_bytes;
+        let is_near = state.history_bytes() > bytes / 2;
+        let is_below_limits = bytes < limits.history_bytes.min(limits.total_history_bytes);
+        self.is_small |= is_near || is_below_limits;
+        if self.is_small && peers_understand {
+            let to_all = connections.connected().iter().map(|&peer| (peer, PeerMessage::HistoryRoom { bytes }));
+            environment.effects.send.extend(to_all);
+        }
+        if is_near && is_below_limits && !std::mem::replace(&mut self.is_noted, true) {
+            let line = format!(
+                "limits the history to {bytes} bytes, because its disk has room for only {room}. Enlarge the disk to keep more old \
+                 revisions"
+            );
+            environment.diary.note(DiaryKind::Space, line);
+        }
+    }
+
+    /// A peer's own report. It holds until the next one, or until the connection is lost.
+    pub(in crate::member) fn peer_measured(&mut self, connections: &Connections, peer: NodeId, history_bytes: u64) {
+        if connections.is_connected(peer) {
+            self.peers.insert(peer, history_bytes);
+        }
+    }
+
+    /// Drops a peer's report.
+    pub(super) fn forget(&mut self, peer: NodeId) {
+        self.peers.remove(&peer);
+    }
+
+    /// Bytes of history of all protocols that the disks of all voters take. No write needs a learner.
+    pub(in crate::member) fn room_for_history(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        space: &Space,
+    ) -> u64 {
+        let membership = consensus.raft().membership();
+        if !space.is_any_voter_short(membership) {
+            let voters = self.peers.iter().filter(|(id, _)| membership.is_voter(**id));
+            return voters.map(|(_, bytes)| *bytes).fold(self.budget.history_bytes, u64::min);
+        }
+        let least = least_history_bytes(&environment.options.limits);
+        if is_majority(membership, |id| space.has_room(environment, connections, id)) {
+            least
+        } else {
+            least.min(LAST_HISTORY_BYTES)
+        }
+    }
+
+    /// Notes in the leader's diary that a peer's full disk limits the history, if that peer is a voter.
+    pub(in crate::member) fn note_peer_full(
+        &self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        connections: &Connections,
+        space: &Space,
+        peer: NodeId,
+    ) {
+        if consensus.raft().membership().is_voter(peer) {
+            let bytes = self.room_for_history(environment, consensus, connections, space);
+            let name = environment.diary.name(peer);
+            let line = format!("limits the history to {bytes} bytes, because the disk of {name} is full");
+            environment.diary.note(DiaryKind::Space, line);
+        }
+    }
+}
+
+/// The history that stays while writes go on: a client reads, and then watches from that revision.
+fn least_history_bytes(limits: &Limits) -> u64 {
+    limits.segment_bytes / 16
+}
