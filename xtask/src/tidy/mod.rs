@@ -3,6 +3,7 @@
 //! | module | what it checks |
 //! |---|---|
 //! | [`layers`] | dependencies between crates, and those of the lowest ones |
+//! | [`rooms`] | imports between the rooms of the member |
 //! | [`source`] | heads, sizes, words and habits of every source file |
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
@@ -19,6 +20,7 @@ mod manifest;
 mod manual;
 mod pages;
 mod protocols;
+mod rooms;
 mod source;
 mod tiers;
 
@@ -67,6 +69,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     }
     findings.extend(manual::check(&files));
     findings.extend(protocols::check(&files));
+    findings.extend(rooms::check(&files));
     for finding in &findings {
         say(finding);
     }
