@@ -146,7 +146,10 @@ pub fn inspect<S: Storage>(storage: &mut S, mut report: impl FnMut(Finding<'_>))
         for generation in names.iter().filter_map(|name| generation_of(name)) {
             match scan_segment(&mut disk, generation, &mut summary, &mut report)? {
                 Some(scan) => scans.push(scan),
-                None => (scans, purged) = (Vec::new(), generation + 1),
+                None => {
+                    scans = Vec::new();
+                    purged = generation + 1;
+                }
             }
         }
         names = disk.list()?;

@@ -29,7 +29,10 @@ impl Outline {
             (
                 Some(object @ Object::Entries { ensemble, first, last }),
                 Some((Object::Entries { ensemble: of, last: end, .. }, run_end)),
-            ) if ensemble == *of && end.checked_add(1) == Some(first) => (*end, *run_end) = (last, object),
+            ) if ensemble == *of && end.checked_add(1) == Some(first) => {
+                *end = last;
+                *run_end = object;
+            }
             (Some(object @ Object::Entries { .. }), _) => runs.push((object, object)),
             (Some(object), _) => outline.objects.push(object),
             (None, _) if name.starts_with(KEYS) => outline.keys.push(name.to_owned()),
