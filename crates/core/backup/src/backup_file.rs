@@ -17,7 +17,7 @@ use state::snapshot::TableSize;
 use crate::beginning::{FIRST, specs};
 use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
-/// The default for the least revision jump of a restore. It exceeds the jumps of 99 loads of data into the old
+/// The default for the least revision jump of a restore. It exceeds the jumps of 99 live imports into the old
 /// ensemble, without relying on [the clock](member::restored).
 pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
 

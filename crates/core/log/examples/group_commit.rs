@@ -2,7 +2,7 @@
 //! one fdatasync with batches of the same bytes, once into a growing file and once into space already written.
 //!
 //! `cargo run --release -p conclave-log --example group_commit [FOLDER]` (a folder of its own is made in FOLDER, by
-//! default in the current one, and removed afterwards). The loops take turns, so that a busy disk is so for all.
+//! default in the current one, and removed afterwards). The loops alternate, so that disk load affects all alike.
 //!
 //! With large batches on a fast disk the processor is the limit: a batch of 2,000 records takes 0.44 ms of it. So the
 //! ratio falls to 0.6 on a disk in memory. Starting the disk on a part of a batch early (`sync_file_range`) gains 4 to
@@ -33,7 +33,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     measure_open(&home.path().join("replay"))
 }
 
-/// Batches a second of each loop, for one shape of batch.
+/// Prints the batches per second of each loop, for batches of `records` records with `length` bytes each.
 fn measure(home: &Path, records: usize, length: usize) -> Result<(), Box<dyn Error>> {
     let body = vec![0x5a; length];
     let parts: [&[u8]; 1] = [&body];

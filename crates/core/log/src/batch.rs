@@ -61,7 +61,7 @@ impl<'a> Encoded<'a> {
         place: &BatchPosition<'_>,
         buffer: Vec<u8>,
     ) -> Encoded<'a> {
-        assert!(buffer.is_empty(), "a batch begins with its first record");
+        assert!(buffer.is_empty(), "the reused buffer is empty");
         let SegmentHeader { generation, salt, .. } = *place.segment;
         let chain = place.chain;
         let next = place.next;

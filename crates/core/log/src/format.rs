@@ -60,7 +60,7 @@ const DIGITS: usize = 20;
 pub enum RecordKind {
     /// A record of a user of the log.
     Data,
-    /// The last record of a full segment: the next generation follows.
+    /// The last record of a segment. The log continues in the next generation.
     Seal,
     /// Segments older than the generation in the body (8 bytes) are no longer part of the log.
     Purge,

@@ -43,7 +43,7 @@ pub enum Finding<'a> {
     End {
         /// The segment's file.
         file: &'a str,
-        /// The details.
+        /// The offset and the cause of the chain's end.
         end: &'a End,
     },
     /// A file with the name of a segment that cannot be read as one.
@@ -92,7 +92,7 @@ pub enum EndKind {
     Sealed,
     /// A mark: nothing that was acknowledged is missing here.
     Marked,
-    /// Neither. In the last segment that is usual after a loss of power; elsewhere it is damage.
+    /// No seal or mark. This is usual in the last segment after a power loss, and means damage in any other.
     Broken(Fault),
 }
 

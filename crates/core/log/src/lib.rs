@@ -29,7 +29,8 @@
 //! | roll, seal | A roll starts the next segment, and ends the old one with a seal record. |
 //! | purge, spare | A purge drops the oldest segments. Their files are kept for reuse, as spares. |
 //! | mark | A header after the last record, written after each sync. It proves that the sync returned. |
-//! | note | A few bytes of the user in the mark. They can survive the loss of the last records. |
+//! | note | A few bytes that the caller stores in the mark. They can survive the loss of the last records. |
+//! | salvage | Reading the intact records of a damaged log, and starting a new log. |
 //! | salt | A secret random seed of the record checksums. |
 //!
 //! Each record header carries four safeguards:

@@ -44,7 +44,7 @@ pub struct LogStatus {
     pub segments: usize,
     /// Bytes from the start of the oldest live segment to the end of the log. A restart reads all of them.
     pub bytes: u64,
-    /// How many purged segments wait to be used again.
+    /// The number of purged or preallocated segments that wait for use, including the reserve.
     pub spares: usize,
     /// Set when the disk has no space for a segment. Cleared when the reserve is complete and one more segment fits.
     pub shortage: Option<Shortage>,

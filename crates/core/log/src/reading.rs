@@ -118,7 +118,7 @@ impl<S: Storage> Log<S> {
         let sizes = batch.iter().map(|record| record_size(record.length()));
         let generation = self.active.header.generation;
         let first = self.next - batch.len() as u64;
-        assert!(first >= self.active.header.first, "the batch stands in one segment");
+        assert!(first >= self.active.header.first, "the batch is within one segment");
         let mut end = self.active.position - sizes.clone().sum::<u64>();
         (first..).zip(sizes).map(move |(sequence, size)| {
             end += size;

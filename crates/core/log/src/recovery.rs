@@ -1,5 +1,7 @@
 //! Recovery: opens a log after a stop or a crash.
 //!
+//! The [crate's head](crate) defines the terms roll, purge, salvage, chain, mark, note and spare.
+//!
 //! # The problem
 //!
 //! A crash can interrupt an append, a roll, a purge or a salvage at any step. Recovery must clean up after them. But a
@@ -121,7 +123,7 @@ struct Segment<F> {
 }
 
 impl<S: Storage> Log<S> {
-    /// Opens the log in a folder, creates it if there is none, and returns all that it holds in memory.
+    /// Opens the log in a folder, or creates it. Loads all records into memory, and returns them.
     ///
     /// All returned records are durable. Records below the last purged sequence may be among them.
     pub fn open(storage: S, options: LogOptions) -> Result<(Log<S>, Vec<Record>, RecoveryReport), OpenError> {

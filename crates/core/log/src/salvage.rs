@@ -1,5 +1,7 @@
 //! Salvage: reads the intact records of a log that recovery refuses, and starts a new log.
 //!
+//! The [crate's head](crate) defines the terms generation, chain, seal, mark and spare.
+//!
 //! # The problem
 //!
 //! A member can fetch lost entries from its peers, but it must know how much it had acknowledged. Its damaged log may
@@ -51,7 +53,7 @@ use crate::window::{Content, Window};
 pub struct Salvage {
     /// Whether acknowledged records may be lost after the last intact one.
     pub end: KnownEnd,
-    /// The note behind the last acknowledged record. It is empty if it is lost.
+    /// The note in the mark after the last acknowledged record. Empty if that mark is lost.
     pub note: Bytes,
     highest_generation: u64,
     highest_sequence: u64,

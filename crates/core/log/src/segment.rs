@@ -22,7 +22,7 @@ pub(crate) struct Active<F> {
     pub(crate) chain: u32,
 }
 
-/// A live segment that is full.
+/// A live segment that ends with a seal, and takes no more records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sealed {
     pub(crate) generation: u64,

@@ -1,5 +1,5 @@
 //! The tail check: finds the end of the log, and distinguishes a torn write from corruption. Recovery acts on the
-//! verdict, and the inspector reports it.
+//! verdict, and the inspector reports it. The [crate's head](crate) defines the terms chain, sequence, mark and seal.
 //!
 //! # The problem
 //!

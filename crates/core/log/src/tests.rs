@@ -41,7 +41,7 @@ fn written(records: &[Append<'_>]) -> Vec<u8> {
 fn walk(bytes: &[u8]) -> (usize, Stop) {
     let mut walk = Walk::new(bytes, segment());
     let records = walk.by_ref().count();
-    (records, walk.stop.expect("it ends"))
+    (records, walk.stop.expect("a finished walk has a stop reason"))
 }
 
 fn evidence(bytes: &[u8], header: &SegmentHeader, from: usize) -> Evidence {
@@ -65,7 +65,7 @@ fn an_untouched_segment_is_read_to_its_end() {
 }
 
 #[test]
-fn parts_that_are_copied_and_parts_that_are_not_lie_in_their_order() {
+fn copied_and_borrowed_parts_keep_their_order() {
     let short = [1; 5];
     let long = [2; 2048];
     let longest = [3; 2501];
@@ -76,7 +76,7 @@ fn parts_that_are_copied_and_parts_that_are_not_lie_in_their_order() {
 }
 
 #[test]
-fn a_record_is_read_only_where_it_belongs() {
+fn each_wrong_header_field_breaks_the_chain() {
     assert_eq!(walk(&with_second_header(|_| {})).0, 3);
     let stop = |change: fn(&mut RecordHeader)| walk(&with_second_header(change));
     assert_eq!(stop(|header| header.sequence += 1), (1, Stop::Broken(Fault::OutOfOrder { found: 102 })));
@@ -90,7 +90,7 @@ fn a_record_is_read_only_where_it_belongs() {
     assert_eq!(stop(|header| header.kind = RecordKind::Mark), (1, Stop::Broken(Fault::Unchained)));
 }
 
-/// A write was lost: the first record is the old one, the second was written behind another first.
+/// A lost write leaves a stale first record. The second record is chained to the lost one, so it is rejected.
 #[test]
 fn a_record_written_behind_another_predecessor_is_not_read() {
     let old = filled(&[b"aaaaa", b"second"]);

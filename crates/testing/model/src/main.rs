@@ -1,4 +1,4 @@
-//! The command line of the model check: explores the selected worlds, and prints a report for each.
+//! The command line of the model check: explores the selected worlds (bounded scenarios), and prints a report for each.
 
 use std::io::{self, Write};
 use std::num::NonZeroUsize;

@@ -1,4 +1,5 @@
 //! The properties that are checked in each world, and the `stateright` model that combines them with the transitions.
+//! A *world* is one bounded scenario.
 
 use raft::testing::SafetyProperty;
 use stateright::{Model, Property};

@@ -1,4 +1,4 @@
-//! Report of the model check for one small world.
+//! Report of the model check for one *world*, a bounded scenario.
 
 use std::fmt::{self, Display, Formatter};
 use std::num::NonZeroUsize;

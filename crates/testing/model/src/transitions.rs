@@ -1,4 +1,6 @@
 //! The states of the model, the actions that each state enables, and their effects.
+//!
+//! A *world* ([`Configuration`]) is one bounded scenario. Its *budget* limits how often each action occurs on a path.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -78,7 +80,7 @@ impl ModelState {
         if self.violation.is_some() {
             return;
         }
-        self.actions_of_the_wire(actions);
+        self.network_actions(actions);
         for (&id, member) in &self.cluster.members {
             let Some(raft) = &member.raft else {
                 continue;
@@ -88,7 +90,7 @@ impl ModelState {
             }
             actions.extend((self.left.crashes > 0).then_some(Action::Crash(id)));
             let status = raft.status();
-            self.actions_of_time(world, id, status.role, actions);
+            self.timer_actions(world, id, status.role, actions);
             if status.role == Role::Leader {
                 self.actions_of_clients(id, actions);
             }
@@ -101,7 +103,7 @@ impl ModelState {
         }
     }
 
-    fn actions_of_the_wire(&self, actions: &mut Vec<Action>) {
+    fn network_actions(&self, actions: &mut Vec<Action>) {
         let wire = &self.cluster.wire;
         for (position, envelope) in wire.iter().enumerate() {
             // The messages are sorted, so duplicates are adjacent. Trying one of them is enough.
@@ -116,7 +118,7 @@ impl ModelState {
         }
     }
 
-    fn actions_of_time(&self, world: &Configuration, id: NodeId, role: Role, actions: &mut Vec<Action>) {
+    fn timer_actions(&self, world: &Configuration, id: NodeId, role: Role, actions: &mut Vec<Action>) {
         let leads = role == Role::Leader;
         if !world.instant_pre_votes && !leads {
             actions.push(Action::Silent(id));

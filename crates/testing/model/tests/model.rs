@@ -22,72 +22,72 @@ fn holds(name: &str) {
 }
 
 #[test]
-fn elections_keep_every_promise() {
+fn elections_keep_all_safety_properties() {
     holds("elections");
 }
 
 #[test]
-fn votes_keep_every_promise() {
+fn votes_keep_all_safety_properties() {
     holds("votes");
 }
 
 #[test]
-fn durability_keeps_every_promise() {
+fn durability_keeps_all_safety_properties() {
     holds("durability");
 }
 
 #[test]
-fn a_takeover_keeps_every_promise() {
+fn a_takeover_keeps_all_safety_properties() {
     holds("takeover");
 }
 
 #[test]
-fn old_entries_keep_every_promise() {
+fn old_entries_keep_all_safety_properties() {
     holds("old entries");
 }
 
 #[test]
-fn a_longer_log_keeps_every_promise() {
+fn a_longer_log_keeps_all_safety_properties() {
     holds("longer log");
 }
 
 #[test]
-fn overtaking_keeps_every_promise() {
+fn overtaking_keeps_all_safety_properties() {
     holds("overtaking");
 }
 
 #[test]
-fn reordering_keeps_every_promise() {
+fn reordering_keeps_all_safety_properties() {
     holds("reordering");
 }
 
 #[test]
-fn disjoint_voters_keep_every_promise() {
+fn disjoint_voters_keep_all_safety_properties() {
     holds("disjoint voters");
 }
 
 #[test]
-fn fewer_voters_keep_every_promise() {
+fn fewer_voters_keep_all_safety_properties() {
     holds("fewer voters");
 }
 
 #[test]
-fn snapshots_keep_every_promise() {
+fn snapshots_keep_all_safety_properties() {
     holds("snapshots");
 }
 
 #[test]
-fn reads_keep_every_promise() {
+fn reads_keep_all_safety_properties() {
     holds("reads");
 }
 
 #[test]
-fn rounds_of_reads_keep_every_promise() {
+fn rounds_of_reads_keep_all_safety_properties() {
     holds("rounds of reads");
 }
 
 #[test]
-fn handing_over_keeps_every_promise() {
+fn handing_over_keeps_all_safety_properties() {
     holds("handing over");
 }
 
@@ -110,7 +110,7 @@ fn a_violation_is_reported_with_its_trace() {
     };
     let report = explore(&world);
     let Verdict::Broken { property, trace, .. } = &report.verdict else {
-        panic!("a member whose disk forgets what it acknowledged was not noticed: {report}");
+        panic!("the loss of an acknowledged entry from a disk was not detected: {report}");
     };
     assert_eq!(*property, SafetyProperty::MirrorEqualsDisk.name(), "{report}");
     assert_eq!(trace.lines().count(), 2, "the first step shows it: {report}");

@@ -130,7 +130,7 @@ impl ArchiveWorker {
         }
     }
 
-    /// Waits this long for the next entry. True if the member has stopped, and no entry is left to take.
+    /// Waits up to `timeout` for the next entry. Returns true if the member has stopped, and no more can be taken.
     fn take(&mut self, timeout: Duration) -> bool {
         let uploader = lock(&self.uploader);
         let is_blocked = uploader.is_failing && uploader.writer.is_full();

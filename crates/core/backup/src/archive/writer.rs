@@ -136,7 +136,7 @@ impl ArchiveWriter {
         self.taken
     }
 
-    /// Whether the entries that wait fill an object.
+    /// Whether the pending entries fill an object.
     pub(super) fn is_full(&self) -> bool {
         self.waiting_bytes >= OBJECT_BYTES
     }
@@ -339,7 +339,7 @@ impl ArchiveWriter {
     /// Records the result of a full copy's upload.
     pub(super) fn finish_copy(&mut self, object: Object, result: &io::Result<u64>) {
         self.is_copying = false;
-        let progress = self.progress.as_mut().expect("a full copy begins with a progress");
+        let progress = self.progress.as_mut().expect("`begin_copy` leaves `progress` set");
         let (Ok(bytes), Object::Snapshot { index, revision, time_milliseconds, .. }) = (result, object) else {
             // Stop uploading entries that no full copy precedes, because they cannot be restored.
             self.has_gap |= !progress.is_restorable;

@@ -82,7 +82,7 @@ async fn alone(options: &Options, backup: Option<BackupOptions>) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
+async fn scrubbing_repairs_damaged_files_and_the_folder_can_start_a_new_ensemble() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("m1");
     let options = options(&data, &[member_address(1, &free_address())]);
@@ -93,7 +93,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
     }
     let segment = files(&data.join("log"), ".segment")[1].clone();
     flip(&segment, 500_000);
-    let status = wait_for_status(&handle, "the damage that is gone", |status| status.scrub.healed == 1).await;
+    let status = wait_for_status(&handle, "the segment's repair", |status| status.scrub.healed == 1).await;
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 0));
     assert!(!segment.exists(), "the segment was purged");
     let snapshot = files(&data.join("snapshots"), "snapshot-").pop().unwrap();
@@ -112,7 +112,7 @@ async fn damage_at_rest_is_named_and_outlived_and_a_survivor_goes_on_alone() {
 
     let running = alone(&options, None).await;
     assert_eq!(running.handle().view().state.hash(), hash, "nothing is lost");
-    assert!(read_survivor(&data, &protocols()).is_err(), "a member that runs is no survivor");
+    assert!(read_survivor(&data, &protocols()).is_err(), "a running member's folder is locked");
     running.stop().await;
 
     let survivor = read_survivor(&data, &protocols()).unwrap();
@@ -252,7 +252,7 @@ async fn put_until_a_snapshot_is_needed(handle: &Handle) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_goes_on_where_its_connection_broke() {
+async fn a_snapshot_transfer_resumes_where_its_connection_broke() {
     const CUT_AFTER: usize = 2_000_000;
     let folder = tempfile::tempdir().unwrap();
     let mut first = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
@@ -290,7 +290,7 @@ async fn a_snapshot_goes_on_where_its_connection_broke() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
+async fn a_corrupt_snapshot_is_detected_when_its_transfer_fails() {
     let folder = tempfile::tempdir().unwrap();
     let mut first = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     first.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
@@ -322,7 +322,7 @@ async fn a_snapshot_that_rotted_is_found_out_when_it_does_not_get_across() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_its_rows_back_from_its_disk() {
+async fn a_single_member_with_corrupt_memory_saves_no_snapshot_and_reloads_its_state_from_disk() {
     let folder = tempfile::tempdir().unwrap();
     let mut options = options(&folder.path().join("m1"), &[member_address(1, &free_address())]);
     options.limits.snapshot_log_bytes = SNAPSHOT_EVERY;
@@ -339,11 +339,11 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
             break;
         }
     }
-    wait_for_status(&handle, "its rows", |status| status.counters.healed == 1 && status.can_commit).await;
+    wait_for_status(&handle, "the state's repair", |status| status.counters.healed == 1 && status.can_commit).await;
     put(&handle, 1000, 10).await;
     let hash = handle.view().state.hash();
     let anew = handle.view().state.recompute_hash();
-    assert_eq!(hash, anew, "every row is what was once put");
+    assert_eq!(hash, anew, "the rows match the running hash");
     wait_for_diary(&handle, "memory error: data changed in RAM").await;
     wait_for_diary(&handle, "serving again").await;
     let diary_text = diary(&handle).await;
@@ -354,6 +354,6 @@ async fn a_member_alone_whose_memory_fails_writes_no_snapshot_of_that_and_gets_i
     assert!((0..=100).all(is_there), "the log behind that snapshot is read from the disk");
     running.stop().await;
     let running = alone(&options, None).await;
-    assert_eq!(running.handle().view().state.hash(), hash, "its disk never held anything else");
+    assert_eq!(running.handle().view().state.hash(), hash, "the corruption never reached the disk");
     running.stop().await;
 }

@@ -1,5 +1,5 @@
 //! Tests of a member's identity, with real files and sockets: a new member gets the id of a removed one, and an
-//! ensemble begins at the revision that its founders choose.
+//! ensemble begins at the revision that its founders (the initial members) choose.
 
 use std::path::Path;
 
@@ -65,7 +65,7 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     let mut old = run(&all[2]).await;
     assert!(matches!(end_of(&mut old).await, Fatal::Removed(_)));
     old.stop().await;
-    assert!(all[2].take_number(number).is_err(), "nothing makes a new member of it");
+    assert!(all[2].take_number(number).is_err(), "a used folder cannot be renumbered");
 
     let third = run(&fresh).await;
     assert_eq!(voter(&handle, 3).await, number);

@@ -116,7 +116,7 @@ async fn wait_for_backup(handle: &Handle) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entries_pass_a_full_copy_that_hangs_and_a_store_that_hangs_delays_no_client_and_no_stop() {
+async fn entries_overtake_a_hung_full_copy_and_a_hung_store_blocks_neither_clients_nor_shutdown() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::default();
     store.hang(Some(".snapshot"));
@@ -182,11 +182,11 @@ async fn an_empty_member_bootstraps_nothing_beside_a_backup_and_its_folder_takes
     let (_, hash) = put(&running.handle(), 1).await;
     wait_for_backup(&running.handle()).await;
     running.stop().await;
-    assert!(check_target(&first, &protocols()).is_err(), "it has data");
+    assert!(check_target(&first, &protocols()).is_err(), "a folder with data is refused");
 
     let running = start(second.clone(), protocols(), Some(store.options())).await.unwrap();
     wait_for_status(&running.handle(), "the reason", says("`conclave restore --from s3://bucket`")).await;
-    assert!(check_target(&second, &protocols()).is_err(), "it runs");
+    assert!(check_target(&second, &protocols()).is_err(), "a running member's folder is refused");
     running.stop().await;
     let restored = restore_archive(&store.root(), &protocols(), None, Until::Newest).unwrap();
     assert_eq!(restored.state.hash(), hash);

@@ -222,15 +222,15 @@ mod tests {
     use crate::storage::Storage;
 
     fn write(folder: &mut MemoryStorage, name: &str, offset: u64, bytes: &[u8]) {
-        let file = folder.open(name).expect("is there");
+        let file = folder.open(name).expect("the file exists");
         folder.write_at(&file, offset, &[IoSlice::new(bytes)]).expect("writes");
         folder.sync(&file).expect("syncs");
     }
 
     fn read(folder: &mut MemoryStorage, name: &str) -> Vec<u8> {
-        let file = folder.open(name).expect("is there");
+        let file = folder.open(name).expect("the file exists");
         folder.drop_cache(&file, u64::MAX).expect("drops");
-        let mut bytes = vec![0; usize::try_from(folder.length(&file).expect("has one")).expect("small")];
+        let mut bytes = vec![0; usize::try_from(folder.length(&file).expect("the file has a length")).expect("small")];
         folder.read_at(&file, 0, &mut bytes).expect("reads");
         bytes
     }
@@ -250,7 +250,10 @@ mod tests {
     fn rot_shows_when_the_cache_is_dropped_and_goes_when_it_is_written_over() {
         let mut folder = folder();
         assert!(folder.rot("a", 5, 1) && !folder.rot("a", 2048, 1) && !folder.rot("c", 0, 1));
-        assert_eq!((folder.content("a").expect("is there")[5], folder.corrupted_files()), (7, vec!["a".to_owned()]));
+        assert_eq!(
+            (folder.content("a").expect("the file exists")[5], folder.corrupted_files()),
+            (7, vec!["a".to_owned()])
+        );
         assert_eq!(read(&mut folder, "a")[5], 6);
         write(&mut folder, "a", 0, &[9; 10]);
         assert_eq!((read(&mut folder, "a")[5], folder.corrupted_files().len()), (9, 0));
@@ -282,7 +285,7 @@ mod tests {
         folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 100, lands, late: false, seed: 2 });
         write(&mut folder, "a", 0, &[7; 10]);
         write(&mut folder, "a", 1024, &[8; 100]);
-        assert_eq!(folder.content("a").expect("is there")[1024], 8, "the cache knows nothing of it");
+        assert_eq!(folder.content("a").expect("the file exists")[1024], 8, "the page cache hides the fault");
         assert_eq!(read(&mut folder, "a")[1024], 0);
         assert_eq!(read(&mut folder, "b")[511..513], [7, 8]);
         assert_eq!(folder.corrupted_files(), ["a", "b"]);
@@ -308,7 +311,7 @@ mod tests {
     fn a_bad_sector_cannot_be_read_until_it_is_written_over() {
         let mut folder = folder();
         folder.make_unreadable("a", 512..1024);
-        let file = folder.open("a").expect("is there");
+        let file = folder.open("a").expect("the file exists");
         assert!(folder.read_at(&file, 500, &mut [0; 13]).is_err());
         assert!(folder.read_at(&file, 500, &mut [0; 12]).is_ok());
         assert_eq!(folder.unreadable(), ["a"]);

@@ -91,7 +91,7 @@ impl Oracle {
                 false
             }
             Ok(last) => {
-                // Within one segment the numbers have no gaps; a batch in pieces is found by the next restart.
+                // Sequences have no gaps within a segment. For a split batch, read them from a copy of the log.
                 let total: usize = lengths.iter().map(|length| length + 56).sum();
                 assert!(last.0 >= before.0 + bodies.len() as u64);
                 if total < 12_000 {
@@ -116,7 +116,7 @@ impl Oracle {
         self.log.as_mut().unwrap().purge(bound).is_ok()
     }
 
-    /// Opens again and compares.
+    /// Reopens the log, and compares its records with the model.
     fn restart(&mut self, storage: MemoryStorage) {
         self.log = None;
         self.storage = storage;

@@ -1,5 +1,7 @@
 //! Corruption tests: change every byte, truncate at every offset, and delete every file of a small log. Opening must
 //! return the right records or name the damage. It must never panic or silently drop acknowledged records.
+//!
+//! The head of [`conclave_log`] defines the terms chain, mark, salt and spare.
 
 use conclave_log::inspect::{EndKind, Finding, inspect};
 use conclave_log::memory::MemoryStorage;
@@ -14,7 +16,7 @@ fn open(storage: &MemoryStorage) -> Result<Vec<Record>, OpenError> {
     Log::open(storage.kill(), options()).map(|(_, records, _)| records)
 }
 
-/// A closed log of two full segments, a third with something in it (in recycled space), and a spare; and its records.
+/// Returns a closed log and its records. The log has two full segments, a partly filled recycled one, and a spare.
 /// Each batch has three records.
 fn small_log() -> (MemoryStorage, Vec<Record>) {
     log_of(1)
@@ -96,7 +98,9 @@ fn every_changed_byte_is_harmless_or_found() {
                     assert_eq!((at, offset, sequence), (file.clone(), hit.begin as u64, Some(Sequence(hit.sequence))));
                     refusals += 1;
                 }
-                (Err(error), None) => panic!("byte {byte_offset} of {file} matters to nobody, but {error}"),
+                (Err(error), None) => {
+                    panic!("byte {byte_offset} of {file} is outside all records, but opening failed: {error}")
+                }
                 (Err(error), Some(_)) => panic!("byte {byte_offset} of {file}: {error}"),
             }
         }
@@ -108,7 +112,7 @@ fn every_changed_byte_is_harmless_or_found() {
 const BLOCK: usize = 4096;
 
 #[test]
-fn every_block_that_the_disk_lost_is_found_where_it_is_or_held_nothing() {
+fn an_unreadable_block_is_reported_with_its_offset_unless_it_is_unused() {
     let (storage, records) = small_log();
     let extents = extents(&storage);
     let files = segments(&storage);
@@ -126,14 +130,14 @@ fn every_block_that_the_disk_lost_is_found_where_it_is_or_held_nothing() {
                 Ok(found) => {
                     assert!(
                         hit.is_none() && block > 0 && !holds_mark,
-                        "byte {block} of {file} is lost, and not missed"
+                        "byte {block} of {file} is lost, but the log opened"
                     );
                     assert!(found == records);
                     let written_over = damaged.unreadable().is_empty();
                     assert_eq!(
                         written_over,
                         Some(file) == files.last(),
-                        "the next batches go where nothing can be read"
+                        "recovery overwrites bad blocks only in the active segment"
                     );
                 }
                 Err(OpenError::Damaged { file: at, offset, fault: Fault::Lost { from }, .. }) => {
@@ -259,7 +263,7 @@ fn bytes_that_a_client_stored_never_pass_for_records() {
             bytes[before + 48 + 6000..].fill(0);
         });
         let forged = open(&storage);
-        assert_eq!(forged.is_err(), salt == 0xc0de, "only who knows the salt can raise a false alarm");
+        assert_eq!(forged.is_err(), salt == 0xc0de, "a value passes for records only with the right salt");
     }
 }
 
@@ -319,7 +323,7 @@ proptest! {
             storage.edit(&names[file], |bytes| bytes.copy_within(from * 512..(from + 1) * 512, to * 512));
         }
         if let Ok(found) = check(&storage) {
-            prop_assert!(records.starts_with(&found), "found what was never written");
+            prop_assert!(records.starts_with(&found), "found a record that was never written");
             prop_assert!(found.len() + 3 >= records.len(), "more than the last batch was cut");
         }
     }

@@ -125,7 +125,7 @@ fn options() -> LogOptions {
 }
 
 #[test]
-fn a_folder_within_counts_as_content_but_for_that_of_the_file_system() {
+fn any_subfolder_except_lost_and_found_prevents_a_claim() {
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join("lost+found")).unwrap();
     let mut folder = Folder::open(home.path()).unwrap();
@@ -155,7 +155,7 @@ fn a_members_log_opens_for_that_member_only() {
     assert!(matches!(refused.error, IdentityError::Log(OpenError::Lost)));
     storage.lose("identity");
     let refused = open_log(storage.kill(), &member(1), options()).err().unwrap();
-    assert!(matches!(refused.error, IdentityError::Unclaimed { .. }), "a log that was used belongs to somebody");
+    assert!(matches!(refused.error, IdentityError::Unclaimed { .. }), "a used log cannot be claimed");
 }
 
 #[test]

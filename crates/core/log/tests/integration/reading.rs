@@ -45,7 +45,7 @@ fn records_are_read_from_any_place_until_their_segment_is_purged() {
     for (position, (place, _)) in all.iter().enumerate() {
         assert!(read(*place).unwrap() == all[position..], "from {place:?}");
     }
-    assert!(read(Place { sequence: all[1].0.sequence, ..all[0].0 }).is_err(), "another record stands there");
+    assert!(read(Place { sequence: all[1].0.sequence, ..all[0].0 }).is_err(), "the sequence does not match");
     log.purge(last).unwrap();
     assert!(read(all[0].0).is_err());
 }

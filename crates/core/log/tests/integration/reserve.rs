@@ -43,7 +43,7 @@ fn append_until(log: &mut Log<MemoryStorage>, left: usize) -> Sequence {
 fn appends_on_a_full_disk_succeed_until_the_reserve_is_used_up() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);
-    assert_eq!((log.status().spares, storage.names().len()), (RESERVE, 1 + RESERVE), "made ahead");
+    assert_eq!((log.status().spares, storage.names().len()), (RESERVE, 1 + RESERVE), "preallocated");
     leave_room(&storage, 2);
     let last = append_until(&mut log, 1);
     let shortage = log.shortage().unwrap();
@@ -128,7 +128,7 @@ fn a_loss_of_power_at_any_step_of_making_the_reserve_leaves_a_sound_log() {
 }
 
 #[test]
-fn another_failure_than_want_of_space_is_final() {
+fn a_failure_other_than_a_full_disk_is_final() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);
     leave_room(&storage, 0);

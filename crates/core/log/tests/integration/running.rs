@@ -83,11 +83,11 @@ fn nothing_of_a_purged_segment_is_left_in_a_page_that_is_written_to() {
             used_before |= holds_old(behind);
         }
     }
-    assert!(used_before, "else there was nothing to see");
+    assert!(used_before, "the test must reach a recycled segment");
 }
 
 #[test]
-fn purge_keeps_what_is_not_below_its_bound() {
+fn a_purge_keeps_all_records_from_its_bound_on() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     let sequences: Vec<Sequence> = (0..60).map(|_| append(&mut log, &[1; 1000]).unwrap()).collect();
@@ -123,7 +123,7 @@ fn purges_find_space_in_a_full_segment_again_and_again() {
         append(&mut log, &[1; 600]).unwrap();
     }
     let status = log.status();
-    // To the last byte that an ordinary record may use.
+    // Fill the segment up to its 104 reserved bytes. The record's header takes 48 bytes.
     let rest = usize::try_from(status.segment_size - status.position).unwrap() - 104 - 48;
     append(&mut log, &vec![2; rest]).unwrap();
     assert_eq!(log.status().generation, status.generation);
@@ -225,7 +225,7 @@ fn a_full_disk_is_no_failure_and_a_purge_helps() {
     };
     assert!(matches!(full, AppendError::Full { appended: 0, .. }), "{full:?}");
     assert!(appended > 40 && log.status().failure.is_none());
-    assert_eq!(storage.names().len(), 3, "what could not be made was removed: {:?}", storage.names());
+    assert_eq!(storage.names().len(), 3, "the unfinished segment was removed: {:?}", storage.names());
     let (_, records, _) = open(&storage.fork());
     assert_eq!(records.len(), appended);
 

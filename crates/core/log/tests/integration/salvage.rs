@@ -41,7 +41,7 @@ fn salvage(storage: &mut MemoryStorage) -> Result<Salvage, OpenError> {
     conclave_log::salvage(storage, drop)
 }
 
-/// Also gives the intact records.
+/// Salvages the log, and returns the result with the intact records.
 pub(crate) fn salvage_records(storage: &mut MemoryStorage) -> (Salvage, Vec<Record>) {
     let mut all = Vec::new();
     (conclave_log::salvage(storage, |record| all.push(record)).unwrap(), all)
@@ -97,7 +97,7 @@ fn check(damaged: &MemoryStorage, records: &[Record]) -> Option<KnownEnd> {
     };
     let mut storage = damaged.kill();
     let (left, intact) = salvage_records(&mut storage);
-    assert!(is_part(&intact, records), "{refusal}: found what was never written, or out of order");
+    assert!(is_part(&intact, records), "{refusal}: a record was never written, or is out of order");
     assert!(left.end != KnownEnd::Read || intact.last() == records.last(), "{refusal}: the last record was not read");
     assert!(left.end != KnownEnd::Noted || left.note == note(84), "{refusal}: the note is not the last one");
     let end = left.end;
@@ -131,7 +131,7 @@ fn one_changed_byte_loses_only_its_record() {
                     assert!(file == last_file && (begin..end).contains(&place), "byte {place} of {file}");
                     noted += 1;
                 }
-                Some(KnownEnd::Unknown) => panic!("byte {place} of {file}: the end is in another place"),
+                Some(KnownEnd::Unknown) => panic!("byte {place} of {file}: one changed byte must not hide the end"),
             }
         }
     }
@@ -175,12 +175,12 @@ fn of_a_shortened_log_the_end_is_unknown_unless_the_mark_is_there() {
             match known {
                 KnownEnd::Read => assert!(*file != last_file || place >= mark_end, "byte {place} of {file}"),
                 KnownEnd::Unknown => assert!(*file == last_file && place < mark_end, "byte {place} of {file}"),
-                KnownEnd::Noted => panic!("nothing of a shortened file has a note without its record"),
+                KnownEnd::Noted => panic!("truncation cannot lose a record but keep the note after it"),
             }
         }
         let lost = storage.fork();
         lost.lose(file);
-        let known = check(&lost, &records).expect("a lost file is missed");
+        let known = check(&lost, &records).expect("a lost file is detected");
         assert_eq!(known == KnownEnd::Unknown, *file == last_file);
     }
 }
@@ -206,7 +206,7 @@ fn salvaging_may_be_interrupted_anywhere() {
                 assert!(matches!(refusal, OpenError::Damaged { .. } | OpenError::MissingSegment { .. }), "{refusal}");
                 after = after.kill();
                 let left = salvage(&mut after).unwrap();
-                assert_eq!(left.end, KnownEnd::Read, "what was behind the damage is there until it is not needed");
+                assert_eq!(left.end, KnownEnd::Read, "an interrupted salvage keeps the records after the damage");
                 left.replace_log(&mut after, &options(), &append, b"after").unwrap();
             }
             let (_, found, _) = Log::open(after.kill(), options()).unwrap();
@@ -242,11 +242,11 @@ fn the_end_of_a_damaged_log_is_known_wherever_the_process_died() {
         let last = intact.last().unwrap().sequence;
         assert!(last >= records.last().unwrap().sequence, "after {operations} operations");
     }
-    assert!(rolled > 0, "a segment was full on the way");
+    assert!(rolled > 0, "the test must cover a roll");
 }
 
 #[test]
-fn a_segment_that_is_lost_behind_a_damaged_one_is_missed() {
+fn a_lost_segment_after_a_damaged_one_makes_the_end_unknown() {
     let (storage, ..) = sample(85);
     let files = segments(&storage);
     let [.., damaged, lost] = &files[..] else { panic!("a log of several segments: {files:?}") };
@@ -258,7 +258,7 @@ fn a_segment_that_is_lost_behind_a_damaged_one_is_missed() {
 
 /// Recovery bypasses the page cache only for the two newest segments.
 #[test]
-fn damage_that_the_cache_hides_is_found_with_the_damage_that_is_seen() {
+fn a_salvage_finds_damage_that_the_page_cache_hid_from_recovery() {
     let (storage, records, _) = sample(170);
     let files = segments(&storage);
     let [.., oldest, older, _newest] = &files[..] else { panic!("a log of three segments: {files:?}") };

@@ -116,8 +116,8 @@ fn inspecting_a_running_log_reports_no_damage() {
                 Finding::Unreadable { file, problem } => panic!("{file}: {problem:?}"),
                 _ => {}
             });
-            let summary = summary.unwrap_or_else(|failure| panic!("an append before every {every} looks: {failure}"));
-            assert!(summary.refusal.is_none(), "an append before every {every} looks: {:?}", summary.refusal);
+            let summary = summary.unwrap_or_else(|failure| panic!("one append per {every} accesses: {failure}"));
+            assert!(summary.refusal.is_none(), "one append per {every} accesses: {:?}", summary.refusal);
             assert!(seen >= durable, "record {durable} was durable, and the last one seen is {seen}");
         }
     }

@@ -159,14 +159,14 @@ impl Simulation {
         for report in self.writer.take_reports() {
             match report {
                 Archived::State { index, reached, .. } => {
-                    self.cover("states put there");
+                    self.cover("snapshots uploaded");
                     if reached < index {
-                        self.cover("states ahead of the entries");
+                        self.cover("snapshots ahead of the entries");
                     }
                     self.reported.push(index);
                 }
                 Archived::Entries { last, .. } => {
-                    self.cover("entries put there");
+                    self.cover("entries uploaded");
                     self.reported.push(last);
                 }
                 other => unreachable!("only the worker reports this: {other:?}"),
@@ -234,7 +234,7 @@ impl Simulation {
                     Some(before.index) >= newest,
                     "it ends at {before:?}, and {newest:?} was reported as backed up"
                 );
-                self.cover("entries without their state");
+                self.cover("entries without their snapshot");
             }
             Err(error) => assert_eq!(newest, None, "{error}"),
         }
@@ -244,7 +244,7 @@ impl Simulation {
                 return;
             }
             let at = self.below(self.reported.len() as u64);
-            let index = self.reported[usize::try_from(at).expect("it is in memory")];
+            let index = self.reported[usize::try_from(at).expect("the index fits a usize")];
             let (revision, time, hash) = self.state_after[&index];
             if self.keep > Duration::ZERO && time < kept_from {
                 continue;
@@ -266,7 +266,7 @@ impl Simulation {
             Err(RestoreError::Hole { before, behind, .. }) => {
                 let end = behind.map_or(newest + 1, |behind| behind.index);
                 assert!((before.index..end).contains(&index), "entry {index}: {before:?} {behind:?}");
-                assert!(behind.is_some() || index == newest, "a state follows every hole before entry {newest}");
+                assert!(behind.is_some() || index == newest, "a snapshot follows every gap before entry {newest}");
                 self.cover("holes named");
             }
             Err(RestoreError::Ended { end }) => panic!("entry {index} was reported as backed up: {end:?}"),
@@ -313,28 +313,28 @@ pub(super) fn take(
     numbers: std::ops::RangeInclusive<u64>,
 ) {
     for number in numbers {
-        let at = usize::try_from(number - 1).expect("it is in memory");
+        let at = usize::try_from(number - 1).expect("the index fits a usize");
         writer.take((number, entries[at].0.clone()));
     }
 }
 
 #[test]
-fn a_state_that_is_ahead_of_the_entries_leaves_no_moment_out() {
+fn a_snapshot_ahead_of_the_uploaded_entries_causes_no_gap() {
     let mut store = Memory::default();
     let mut writer = writer(Duration::ZERO);
     let entries = entries(40);
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
-    writer.put_entries(&mut store, &first).expect("memory takes it");
-    put_state(&mut writer, &mut store, &first).expect("memory takes it");
+    writer.put_entries(&mut store, &first).expect("the in-memory store never fails");
+    put_state(&mut writer, &mut store, &first).expect("the in-memory store never fails");
     // Under load, a snapshot becomes due before the writer has received all entries that it covers.
     take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
-    writer.put_entries(&mut store, &ahead).expect("memory takes it");
+    writer.put_entries(&mut store, &ahead).expect("the in-memory store never fails");
     assert!(writer.is_copy_due(&ahead), "the interval has passed");
-    put_state(&mut writer, &mut store, &ahead).expect("memory takes it");
+    put_state(&mut writer, &mut store, &ahead).expect("the in-memory store never fails");
     take(&mut writer, &entries, 11..=40);
-    writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("memory takes it");
+    writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("the in-memory store never fails");
     for (_, state) in &entries {
         let revision = state.revision();
         let time = state.time_milliseconds();
@@ -388,15 +388,15 @@ fn reported_entries_can_be_restored_after_disk_faults() {
     }
     for event in [
         "entries left out",
-        "states put there",
-        "states ahead of the entries",
-        "entries put there",
+        "snapshots uploaded",
+        "snapshots ahead of the entries",
+        "entries uploaded",
         "failures",
         "kills",
         "losses of power",
         "moments restored",
         "holes named",
-        "entries without their state",
+        "entries without their snapshot",
     ] {
         assert!(coverage.get(event).is_some_and(|count| *count > 100), "{event}: {coverage:?}");
     }

@@ -14,7 +14,7 @@ fn view_at(log: &Log, index: u64) -> View {
     view(&log[usize::try_from(index - 1).unwrap()].1, index)
 }
 
-/// Puts each of these entries as an object of its own, and a full copy where the writer wants one.
+/// Puts each of these entries as an object of its own, and a full copy (a snapshot) when one is due.
 fn write(writer: &mut ArchiveWriter, store: &mut Memory, log: &Log, numbers: std::ops::RangeInclusive<u64>) {
     for number in numbers {
         take(writer, log, number..=number);
@@ -57,7 +57,7 @@ fn each_missing_or_damaged_object_fails_the_restore_with_its_name() {
 }
 
 #[test]
-fn the_member_that_reaches_furthest_is_used_and_none_that_ends_earlier_stands_in_for_it() {
+fn a_restore_uses_the_longest_archive_and_never_falls_back_to_a_shorter_one() {
     let log = entries(20);
     let short = member(&log, 1..=12);
     let late = member(&log, 10..=20);
@@ -122,7 +122,7 @@ fn a_member_that_caught_up_by_a_snapshot_backs_it_up_although_no_entry_follows()
 }
 
 #[test]
-fn other_keys_cause_one_full_copy() {
+fn a_change_of_encryption_keys_causes_one_full_copy() {
     let log = entries(20);
     let mut store = member(&log, 1..=4);
     for (first, keys, copies) in [(5, "a", 2), (7, "a", 2), (9, "b", 3), (11, "", 4), (13, "", 4)] {
@@ -149,7 +149,7 @@ fn the_spans_of_an_encrypted_archive_open_no_object() {
 
 const RESTORED: u64 = 7;
 
-/// Adds a cluster that was restored from this state, and changes at these times.
+/// Adds a cluster that was restored from this state. It commits one change at each of `times`, in milliseconds.
 fn add_restored(store: &mut Memory, mut state: State, times: &[u64]) {
     let revision = state.revision() + crate::REVISIONS_AHEAD;
     let time_milliseconds = state.time_milliseconds();
@@ -178,7 +178,7 @@ fn a_time_before_a_restore_comes_from_the_cluster_that_ran_then() {
 }
 
 #[test]
-fn a_drill_that_wrote_to_the_same_place_is_not_taken_for_its_origin() {
+fn a_trial_restore_that_shares_the_archive_is_not_mistaken_for_the_original_cluster() {
     let (mut store, states) = history();
     add_restored(&mut store, states[10].clone(), &[20_000]);
     assert_eq!(restored(&store, Until::Newest).unwrap().ensemble_id, ENSEMBLE);
@@ -205,14 +205,14 @@ fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
     }
 }
 
-/// A full copy. The cluster 2 has the revisions of a restored one.
+/// The object of a full copy. Cluster 2 gets the high revisions of a restored cluster.
 fn copy(ensemble: u64, index: u64, time_milliseconds: u64) -> Object {
     let revision = if ensemble == 2 { crate::REVISIONS_AHEAD + index } else { index };
     Object::Snapshot { ensemble, index, revision, time_milliseconds }
 }
 
 #[test]
-fn an_earlier_cluster_expires_once_this_one_has_run_for_the_whole_time() {
+fn an_earlier_cluster_expires_once_its_successor_has_run_for_the_retention_period() {
     let old = copy(1, 9, 10);
     let tail = Object::Entries { ensemble: 1, first: 10, last: 11 };
     // Cluster 2 was restored at time 900, from a backup that ends at time 20. Cluster 3 has changed recently.

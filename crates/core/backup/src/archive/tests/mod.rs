@@ -1,4 +1,4 @@
-//! Tests of point-in-time restores, for every moment of a history with all kinds of entries.
+//! Tests of point-in-time restores, to every revision and time of a short history.
 
 mod faults;
 mod members;
@@ -126,7 +126,7 @@ fn history() -> (Memory, Vec<State>) {
         let last = first + object.len() as u64 - 1;
         let bytes = encode_entries(first - 1, object);
         let name = Object::Entries { ensemble: ENSEMBLE, first, last }.name();
-        store.put(&name, &mut std::iter::once(bytes)).expect("memory takes it");
+        store.put(&name, &mut std::iter::once(bytes)).expect("the in-memory store never fails");
     }
     (store, states)
 }
@@ -137,7 +137,7 @@ fn put_state(store: &mut Memory, index: u64, state: &State) {
     let name = Object::Snapshot { ensemble: ENSEMBLE, index, revision, time_milliseconds }.name();
     let membership = Membership::of_voters([NodeId(1)]);
     let meta = SnapshotMeta { last: raft::LogId::new(Term(1), Index(index)), membership };
-    store.put(&name, &mut snapshot_pieces(&meta, state)).expect("memory takes it");
+    store.put(&name, &mut snapshot_pieces(&meta, state)).expect("the in-memory store never fails");
 }
 
 fn restored(store: &Memory, until: Until) -> Result<Restored, RestoreError> {
@@ -151,15 +151,15 @@ fn view(state: &State, index: u64) -> View {
 }
 
 #[test]
-fn every_revision_and_every_moment_comes_back() {
+fn every_revision_and_time_can_be_restored() {
     let (store, states) = history();
     for (at, state) in states.iter().enumerate() {
         let revision = state.revision();
-        let by_revision = restored(&store, Until::Revision(revision)).expect("it is reached");
+        let by_revision = restored(&store, Until::Revision(revision)).expect("the archive covers the target");
         assert_eq!(by_revision.state.hash(), state.hash(), "revision {revision}");
         for milliseconds in [0, if at < 60 { 999 } else { 0 }] {
             let moment = Until::UnixMilliseconds(1_000 * at as u64 + milliseconds);
-            let by_time = restored(&store, moment).expect("it is reached");
+            let by_time = restored(&store, moment).expect("the archive covers the target");
             assert_eq!(by_time.state.hash(), state.hash(), "{moment:?}");
         }
     }
@@ -172,25 +172,25 @@ fn every_revision_and_every_moment_comes_back() {
 fn a_target_outside_the_archive_is_refused() {
     let (store, states) = history();
     let beyond = states[60].revision() + 1;
-    let refused = restored(&store, Until::Revision(beyond)).err().expect("it is not reached").to_string();
+    let refused = restored(&store, Until::Revision(beyond)).err().expect("the archive ends earlier").to_string();
     assert!(refused.contains("ends at revision 61 (entry 20)"), "{refused}");
-    let refused = restored(&store, Until::Revision(0)).err().expect("there is none").to_string();
+    let refused = restored(&store, Until::Revision(0)).err().expect("the archive begins later").to_string();
     assert!(refused.contains("begins later"), "{refused}");
     assert!(restored(&Memory::default(), Until::Newest).is_err());
 }
 
 #[test]
-fn a_time_behind_the_last_change_is_refused() {
+fn a_time_after_the_last_change_is_refused() {
     let (store, _) = history();
     let refused = restored(&store, Until::UnixMilliseconds(60_001)).err().expect("the backup may have stopped");
     assert!(matches!(refused, RestoreError::Ended { end } if (end.index, end.revision) == (20, 61)), "{refused}");
 }
 
 #[test]
-fn a_tail_that_is_cut_packed_or_replaced_is_refused() {
+fn a_truncated_compressed_or_replaced_last_object_is_refused() {
     let name = |first, last| Object::Entries { ensemble: ENSEMBLE, first, last }.name();
     let (mut store, _) = history();
-    let tail = store.0.remove(&name(19, 20)).expect("it was there");
+    let tail = store.0.remove(&name(19, 20)).expect("the object exists");
     for (file, bytes, words) in [
         (name(19, 20), tail[..tail.len() - 9].to_vec(), "checksum mismatch"),
         (format!("{}.gz", name(19, 20)), tail, "it holds later changes. Unpack it"),
@@ -212,7 +212,7 @@ fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
     let revision = state.revision();
     let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
-    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("memory takes it");
+    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("the in-memory store never fails");
     let mut transaction = state.begin(100_000);
     transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);
     let body = Body::Command(Batch::seal(&[transaction.finish().expect("a row was put")]));
@@ -223,10 +223,10 @@ fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
 }
 
 #[test]
-fn a_moment_in_a_hole_is_refused_with_those_around_it() {
+fn a_target_in_a_gap_is_refused_with_the_nearest_restore_points() {
     let (mut store, states) = history();
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name();
-    store.remove(&lost).expect("it was there");
+    store.remove(&lost).expect("the object exists");
     for until in
         [Until::Revision(29), Until::Revision(48), Until::UnixMilliseconds(27_000), Until::UnixMilliseconds(47_999)]
     {
@@ -250,8 +250,8 @@ fn a_moment_in_a_hole_is_refused_with_those_around_it() {
         assert_eq!(found.state.hash(), states[at].hash(), "{until:?}");
     }
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 16, last: 18 }.name();
-    store.remove(&lost).expect("it was there");
-    let refused = restored(&store, Until::Newest).err().expect("the way to the newest is lost");
+    store.remove(&lost).expect("the object exists");
+    let refused = restored(&store, Until::Newest).err().expect("a gap precedes the newest entries");
     assert!(matches!(refused, RestoreError::Hole { before, behind: None, .. } if before.index == 16), "{refused}");
 }
 
@@ -287,7 +287,8 @@ fn only_names_of_objects_are_understood() {
 }
 
 fn spans_of(store: &Memory, limit: usize) -> ArchiveSpans {
-    spans(&crate::BackupOptions { place: store.place(), ..Default::default() }, limit).expect("memory lists")
+    spans(&crate::BackupOptions { place: store.place(), ..Default::default() }, limit)
+        .expect("the in-memory store never fails")
 }
 
 /// The revision and the time of the start and of the end of each span.
@@ -297,10 +298,10 @@ fn ends(store: &Memory, limit: usize) -> Vec<[(u64, u64); 2]> {
 }
 
 #[test]
-fn the_spans_hold_exactly_the_revisions_that_come_back() {
+fn the_spans_hold_exactly_the_restorable_revisions() {
     let (mut store, _) = history();
     assert_eq!(ends(&store, 9), [[(1, 1_000), (61, 60_000)]]);
-    store.remove(&Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name()).expect("it was there");
+    store.remove(&Object::Entries { ensemble: ENSEMBLE, first: 10, last: 12 }.name()).expect("the object exists");
     let found = ends(&store, 9);
     assert_eq!(found, [[(1, 1_000), (28, 27_000)], [(49, 48_000), (61, 60_000)]]);
     for revision in 0..=62 {
