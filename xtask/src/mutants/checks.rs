@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(noticed_by_scripts(scripts), "2");
         assert_eq!(noticed_by_walker("panicked at\nseed 3 (again with CONCLAVE_RAFT_SEED=3): log"), "4");
         assert_eq!(noticed_by_walker("no walk ever saw: crash"), "coverage");
-        let model = "votes: three members\n    bounds: x\n    BROKEN: one leader per term\nIt begins";
+        let model = "votes: three members\n    bounds: x\n    BROKEN: one leader per term\nInitial state";
         assert_eq!(noticed_by_model(model), "votes: one leader per term");
         assert_eq!(noticed_by_simulator("seed 17, after 3s: two leaders\nrepeat"), "17");
     }

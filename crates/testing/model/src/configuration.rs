@@ -139,7 +139,7 @@ fn durability(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "durability",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 1, proposals: 1, crashes: 1 + more, ..Budget::default() },
         last_term: 2,
@@ -155,7 +155,7 @@ fn durability(deep: bool) -> Configuration {
 fn takeover(deep: bool) -> Configuration {
     Configuration {
         name: "takeover",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 2, proposals: 1, ..Budget::default() },
         last_term: 3,
@@ -172,7 +172,7 @@ fn old_entries(deep: bool) -> Configuration {
     let more = usize::from(deep);
     Configuration {
         name: "old entries",
-        beginning: "n1 led and n3 led after it, and nobody heard of what they appended; n1 has just been elected again",
+        beginning: "n1 and then n3 led, and each appended an unreplicated entry; n1 has just been elected again",
         begin: buried,
         budget: Budget { elections: 2, ..Budget::default() },
         last_term: 4,
@@ -189,7 +189,7 @@ fn longer_log(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "longer log",
-        beginning: "n1 led, and nobody heard of the two entries that it appended; n2 has just been elected after it",
+        beginning: "n1 led and appended two unreplicated entries; n2 has just been elected",
         begin: outlived,
         budget: Budget { elections: 2, proposals: more, ..Budget::default() },
         last_term: 3,
@@ -206,7 +206,7 @@ fn reordering(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "reordering",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { proposals: 2, heartbeats: more, duplicates: 1, drops: 1, ..Budget::default() },
         last_term: 2,
@@ -223,7 +223,7 @@ fn overtaking(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "overtaking",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { proposals: 3, heartbeats: more, ..Budget::default() },
         last_term: 1,
@@ -239,7 +239,7 @@ fn overtaking(deep: bool) -> Configuration {
 fn disjoint_voters(deep: bool) -> Configuration {
     Configuration {
         name: "disjoint voters",
-        beginning: "n1 is the only voter and leads, n2 and n3 are caught-up learners; they are to replace it",
+        beginning: "n1 is the only voter and leads, n2 and n3 are caught-up learners; the change replaces n1 with them",
         begin: || {
             let learners = [SECOND, THIRD].map(|id| (id, Learner { promote: false }));
             let initial = Membership { learners: learners.into(), ..Membership::of_voters([FIRST]) };
@@ -260,7 +260,7 @@ fn fewer_voters(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "fewer voters",
-        beginning: "n1 leads three voters, all hold its first entry; it is to leave",
+        beginning: "n1 leads three voters, all members hold its first entry; the change removes n1",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 1 + more, changes: 1, crashes: more, ..Budget::default() },
         last_term: 2,
@@ -277,7 +277,7 @@ fn snapshots(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "snapshots",
-        beginning: "n1 leads and committed an entry with n2; n3 was cut off, with another entry in its place",
+        beginning: "n1 leads and committed an entry with n2; n3 was partitioned, and has a conflicting entry",
         begin: diverged,
         budget: Budget { proposals: more, crashes: 1, compactions: 1, heartbeats: 1, ..Budget::default() },
         last_term: 3,
@@ -294,7 +294,7 @@ fn reads(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "reads",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 1, reads: 1 + more, proposals: 1, ..Budget::default() },
         last_term: 2,
@@ -311,7 +311,7 @@ fn rounds_of_reads(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "rounds of reads",
-        beginning: "n1 leads, all hold its first entry",
+        beginning: "n1 leads, all members hold its first entry",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 1, reads: 2, heartbeats: more, ..Budget::default() },
         last_term: 2,
@@ -328,7 +328,7 @@ fn handing_over(deep: bool) -> Configuration {
     let more = u8::from(deep);
     Configuration {
         name: "handing over",
-        beginning: "n1 leads, all hold its first entry; it is asked to hand over",
+        beginning: "n1 leads, all members hold its first entry; a client requests a leadership transfer",
         begin: || led(Cluster::of_voters(3)),
         budget: Budget { elections: 1, transfers: 1, proposals: more, ..Budget::default() },
         last_term: 3,
@@ -360,8 +360,8 @@ impl Display for Configuration {
         for (count, label) in counted.into_iter().filter(|(count, _)| *count > 0) {
             write!(f, "{label} {count}, ")?;
         }
-        write!(f, "terms to {}, messages under way {}", self.last_term, self.most_messages)?;
-        f.write_str(if self.instant_disks { ", disks at once" } else { ", disks at any time" })?;
-        f.write_str(if self.instant_pre_votes { ", pre-votes at once" } else { ", pre-votes as messages" })
+        write!(f, "terms up to {}, messages in flight {}", self.last_term, self.most_messages)?;
+        f.write_str(if self.instant_disks { ", instant disk writes" } else { ", delayed disk writes" })?;
+        f.write_str(if self.instant_pre_votes { ", instant pre-votes" } else { ", pre-votes as messages" })
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! `stateright` explores a graph. A node is a [`ModelState`]: three real Raft cores, their disks with pending writes,
 //! and the unordered messages in flight. An edge is one [`Action`], such as a delivery, a completed write, a timeout, a
-//! crash or a client request. Every safety property must hold in every state. The printed report calls a state a
-//! "scene" and a property a "promise".
+//! crash or a client request. Every safety property must hold in every state.
 //!
 //! Only a small scenario can be explored exhaustively. So there are several, called *worlds* ([`configurations`]). Each
 //! has one subject, and a [`Budget`] that limits its actions. Each also lists outcomes that must be reachable, so that

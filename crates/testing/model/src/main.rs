@@ -7,14 +7,14 @@ use std::process::ExitCode;
 use conclave_model as model;
 
 const HELP: &str = "\
-Explores every behaviour of the consensus core in several small worlds, within bounds that are printed.
+Explores every behaviour of the consensus core in several worlds (bounded scenarios), and prints their bounds.
 
   --deep             larger bounds (minutes, not seconds)
   --transitions N    the most transitions in one world (default 20000000)
   --only NAME        explore only the worlds whose name contains NAME
-  --until-broken     stop at the first world that is not as it must be
+  --until-broken     stop at the first world that fails
 
-Exits with 1 if a promise is broken, or if something that must happen somewhere never does.
+Exits with 1 if a safety property is violated, or if a required outcome is never reached.
 ";
 
 /// The command line options.
@@ -82,8 +82,8 @@ fn run(flags: &Flags) -> io::Result<bool> {
             break;
         }
     }
-    let verdict = if good { "no promise broken" } else { "NOT AS IT MUST BE" };
-    print(&format!("{states} scenes, {transitions} transitions: {verdict}\n"))?;
+    let verdict = if good { "no violation found" } else { "FAILED" };
+    print(&format!("{states} states, {transitions} transitions: {verdict}\n"))?;
     Ok(good)
 }
 

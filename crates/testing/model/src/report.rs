@@ -94,7 +94,7 @@ fn verdict(world: &Configuration, checker: &impl Checker<Configuration>, exhaust
 
 /// Renders a counterexample, with each action and its effects.
 fn trace(world: &Configuration, path: Path<ModelState, Action>) -> String {
-    let mut shown = format!("It begins: {}.\n", world.beginning);
+    let mut shown = format!("Initial state: {}.\n", world.beginning);
     for (state, action) in path.into_vec() {
         let Some(action) = action else { break };
         shown += &render_action(&state, action);
@@ -114,15 +114,17 @@ fn render_action(state: &ModelState, action: Action) -> String {
         Action::Repeat(position) => render::envelope("→, and again later,", &wire[position]),
         Action::Drop(position) => render::envelope("✗", &wire[position]),
         Action::Write(id) => format!("{id}'s disk finishes a write\n"),
-        Action::Crash(id) => format!("{id} dies, loses what it did not finish writing, and starts from its disk\n"),
-        Action::Silent(id) => format!("{id} has heard no leader for a while\n"),
-        Action::ElectionTimeout(id) => format!("{id}'s election timer runs out\n"),
-        Action::Campaign(id) => format!("nobody has heard a leader for a while, and {id}'s election timer runs out\n"),
-        Action::HeartbeatTimeout(id) => format!("{id}'s heartbeat timer runs out\n"),
-        Action::Propose(id) => format!("{id} is asked to append\n"),
-        Action::Read(id) => format!("{id} is asked to read\n"),
-        Action::Reconfigure(id) => format!("{id} is asked for another membership\n"),
-        Action::Transfer(id, to) => format!("{id} is asked to hand over to {to}\n"),
+        Action::Crash(id) => format!("{id} crashes, loses its pending writes, and restarts from its disk\n"),
+        Action::Silent(id) => format!("{id} loses contact with the leader\n"),
+        Action::ElectionTimeout(id) => format!("{id}'s election timer expires\n"),
+        Action::Campaign(id) => {
+            format!("all members lose contact with the leader, and {id}'s election timer expires\n")
+        }
+        Action::HeartbeatTimeout(id) => format!("{id}'s heartbeat timer expires\n"),
+        Action::Propose(id) => format!("{id} receives a proposal\n"),
+        Action::Read(id) => format!("{id} receives a read request\n"),
+        Action::Reconfigure(id) => format!("{id} receives a membership change\n"),
+        Action::Transfer(id, to) => format!("{id} is asked to transfer leadership to {to}\n"),
         Action::Compact(id) => format!("{id} makes a snapshot and compacts its log\n"),
         Action::DeliverSnapshot => "a snapshot arrives\n".to_owned(),
         Action::LoseSnapshot => "a snapshot is lost\n".to_owned(),
@@ -139,11 +141,11 @@ impl Display for Report {
         writeln!(f, "{}: {}", configuration.name, configuration.beginning)?;
         writeln!(f, "    bounds: {configuration}")?;
         let seconds = took.as_secs_f64();
-        writeln!(f, "    {states} scenes, {transitions} transitions, paths up to {longest}, {seconds:.1} s")?;
+        writeln!(f, "    {states} states, {transitions} transitions, maximum depth {longest}, {seconds:.1} s")?;
         match verdict {
-            Verdict::Exhausted => writeln!(f, "    every promise holds in every scene within the bounds"),
+            Verdict::Exhausted => writeln!(f, "    all safety properties hold in every state within the bounds"),
             Verdict::CutOff => {
-                writeln!(f, "    every promise holds as far as was looked; there is more within the bounds")
+                writeln!(f, "    no violation found, but the search stopped at its limit of transitions")
             }
             Verdict::Vacuous(missing) => writeln!(f, "    VACUOUS: never {missing}"),
             Verdict::Broken { property, message, trace } => {

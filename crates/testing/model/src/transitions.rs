@@ -153,7 +153,7 @@ impl ModelState {
         if let Err(panic) = performed {
             let message = panic.downcast_ref::<String>().cloned();
             let message = message.or_else(|| panic.downcast_ref::<&str>().map(|&message| message.to_owned()));
-            let violation = Some(message.unwrap_or_else(|| "it panicked without a word".to_owned()));
+            let violation = Some(message.unwrap_or_else(|| "panic without a message".to_owned()));
             return Some(Self { violation, ..self.clone() });
         }
         (next != *self).then_some(next)
