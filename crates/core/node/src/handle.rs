@@ -316,7 +316,7 @@ impl Handle {
             |tag| Event::Remaining { tag, lease },
             |answer, _| match answer {
                 Answer::Lease(found) => found,
-                other => unreachable!("a question for a lease is answered with one, not {other:?}"),
+                other => unreachable!("a TTL request is answered with a lease, not {other:?}"),
             },
         )
     }
@@ -357,7 +357,7 @@ impl Handle {
         let event = |tag| Event::NextJoinRequest { tag };
         self.post(0, event, |answer, _| match answer {
             Answer::JoinRequest(request) => request.map(|request| *request),
-            other => unreachable!("the question for the request to join is not answered with {other:?}"),
+            other => unreachable!("`NextJoinRequest` is not answered with {other:?}"),
         })
     }
 

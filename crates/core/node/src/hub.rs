@@ -163,7 +163,7 @@ impl Hub {
         self.dispatchers.iter().for_each(|dispatcher| dispatcher.announce(u64::MAX));
     }
 
-    /// Notes the revision of a state, and returns the dispatchers that must see it. One that comes into use meanwhile
+    /// Notes the revision of a state, and returns the dispatchers that must see it. A newly activated dispatcher
     /// is either among them or begins after this revision.
     fn show(&self, view: &State) -> impl Iterator<Item = usize> + use<> {
         self.shown.fetch_max(view.revision(), Ordering::SeqCst);

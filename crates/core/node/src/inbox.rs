@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_due_turn_wakes_a_thread_only_if_none_is_on_its_way() {
+    fn a_due_turn_wakes_a_thread_only_if_none_is_responsible() {
         let inbox = Inbox::new(Limits::default()).unwrap();
         let was_woken = || inbox.poller.wait(&mut os::Events::default(), false).count() == 1;
         let begin = || {
@@ -366,7 +366,7 @@ mod tests {
         begin();
         inbox.post(Event::Tick);
         inbox.hand_over();
-        assert!(!was_woken() && !inbox.begin_turn(), "the thread of the running turn comes again");
+        assert!(!was_woken() && !inbox.begin_turn(), "the running thread takes the next turn");
         assert!(inbox.end_turn(false));
         begin();
         inbox.request_turn();
@@ -388,7 +388,7 @@ mod tests {
 
     /// One thread reads messages of a connection while another closes it, as `transport` does.
     #[test]
-    fn nothing_of_a_connection_comes_behind_its_end() {
+    fn no_peer_message_follows_connection_lost() {
         const PEER: NodeId = NodeId(2);
         for _ in 0..300 {
             let inbox = Arc::new(Inbox::new(Limits::default()).unwrap());

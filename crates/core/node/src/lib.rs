@@ -87,7 +87,7 @@ pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, SnapshotTransfers};
 
 /// # Panics
-/// Always, for a test of the panic hook, which goes by the panic's crate. Debug builds only.
+/// Always, for a test of the panic hook, whose action depends on the crate that panics. Debug builds only.
 #[cfg(debug_assertions)]
 pub fn panic_on_demand() {
     panic!("a test asked for this panic");

@@ -4,12 +4,12 @@
 //!
 //! | part | size | for |
 //! |---|---|---|
-//! | common | a half | every connection: protocols take turns, and their connections come in order |
+//! | common | a half | every connection: protocols take turns, and each serves its connections in order |
 //! | reserve of a protocol, and of the admin address | a sixteenth each, and at most three eighths together | its connections, while the common part is full |
 //! | small messages | an eighth | the first 64 KiB of each connection, so that keepalives never wait |
 //!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
-//! One message larger than a reserve may overdraw the common part, so memory that stays, such as open streams, cannot
+//! One message larger than a reserve may overdraw the common part, so long-lived charges, as of open streams, cannot
 //! block it.
 
 mod pool;

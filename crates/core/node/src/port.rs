@@ -39,7 +39,7 @@ impl BoundPort {
     fn at(address: SocketAddr) -> io::Result<BoundPort> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         // Linux lets sockets with `SO_REUSEADDR` share an address for as long as none of them listens. So the option is
-        // set only if closed connections of the last process may be in the way. A second socket is then found by
+        // set only if closed connections of the last process may be in the way. A second socket then fails in
         // `listen`.
         if socket.bind(address).is_err() {
             socket.set_reuseaddr(true)?;

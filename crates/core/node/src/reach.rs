@@ -11,10 +11,10 @@ use member::{Event, NodeId, ProtocolId};
 
 use crate::Handle;
 
-/// A member may hand over this often in a row, and then once in each [`HAND_OVER_PERIOD`].
+/// Maximum hand-overs in a burst. Afterwards, one is allowed in each [`HAND_OVER_PERIOD`].
 const HAND_OVER_BURST: u32 = 3;
 const HAND_OVER_PERIOD: Duration = Duration::from_secs(600);
-/// The least time between two attempts, so that protocols with the same trouble make one.
+/// The least time between two attempts, so that protocols that see the same outage cause only one.
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Default)]

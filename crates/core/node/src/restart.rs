@@ -27,7 +27,7 @@ impl Unconfirmed {
 }
 
 impl Handle {
-    /// Whether a leader has confirmed, since this member started, that its state has all that was committed before.
+    /// Whether a leader has confirmed, since this member started, that its state has all earlier commits.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {
         self.shared().caught_up.load(Ordering::Acquire)
@@ -57,7 +57,7 @@ impl Handle {
     /// The state with every write that was acknowledged before this call, for a backup.
     ///
     /// # Errors
-    /// No leader confirms the state for as long as any request may take.
+    /// No leader confirms the state within `limits.request_timeout`.
     pub async fn confirmed_view(&self) -> Result<Arc<View>, Unconfirmed> {
         self.barrier().await.map_err(Unconfirmed)
     }

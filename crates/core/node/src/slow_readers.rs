@@ -1,8 +1,8 @@
 //! Slow readers: clients that keep an old state alive while a response waits for them.
 //!
 //! Each can cost a copy of the data, and `limits.memory_bytes` has room for one. States share most of their rows, so
-//! only the resident memory tells the cost. While it is short, all readers end but one: the oldest backup, or else the
-//! oldest reader.
+//! only the resident memory shows the cost. Under memory pressure, only one reader continues: the oldest backup, or
+//! else the oldest reader.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -24,7 +24,7 @@ pub enum Reading {
     Response,
 }
 
-/// Resolves when its reader must drop its state. The reader counts until then, or until this value is dropped.
+/// Resolves when its reader must drop its state. The reader is registered until then, or until this value is dropped.
 pub type Eviction = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The purpose and the number of a reader.

@@ -10,7 +10,7 @@ pub(crate) struct Timings {
     pub(crate) log_writes: SharedHistogram,
     /// Bytes of the written records.
     pub(crate) log_bytes: AtomicU64,
-    /// Turns of the core thread: deciding, applying, publishing.
+    /// Turns of the event loop: deciding, applying, publishing.
     pub(crate) turns: SharedHistogram,
     /// Saved snapshots, including pauses and verification.
     pub(crate) snapshots: SharedHistogram,

@@ -59,7 +59,7 @@ fn main() {
     let cost = keep(&mut member, &all[silent..], 2);
     print_cost("all but a hundredth", &cost);
     println!("  entries made: {}; expired: {}", member.entries - entries, member.expired() - expired);
-    assert_eq!(member.expired() - expired, silent as u64, "who was silent is gone, and nobody else");
+    assert_eq!(member.expired() - expired, silent as u64, "exactly the leases without keepalives expire");
 }
 
 /// Sends one keepalive for each lease in each round, spread evenly over the round.
@@ -111,7 +111,7 @@ fn timed(work: impl FnOnce()) -> f64 {
 /// The resident memory of this process in bytes.
 fn resident() -> usize {
     const PAGE: usize = 4096;
-    let text = std::fs::read_to_string("/proc/self/statm").expect("the kernel tells it");
+    let text = std::fs::read_to_string("/proc/self/statm").expect("/proc is mounted");
     let pages = text.split(' ').nth(1).and_then(|pages| pages.parse::<usize>().ok());
     pages.expect("the second number is pages") * PAGE
 }

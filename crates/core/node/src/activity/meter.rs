@@ -145,12 +145,12 @@ impl Meter {
         self.user.get().map(Box::as_ref)
     }
 
-    /// Attaches the protocol's own facts, for its list of clients. They replace earlier ones.
+    /// Attaches protocol-specific details, for its list of clients. They replace earlier ones.
     pub fn set_details(&self, details: impl Any + Send) {
         *lock(&self.details) = Some(Box::new(details));
     }
 
-    /// The attached facts, if they have this type.
+    /// The attached details, if they have this type.
     #[must_use]
     pub fn details<T: Any + Clone>(&self) -> Option<T> {
         lock(&self.details).as_ref()?.downcast_ref().cloned()

@@ -82,7 +82,7 @@ impl LimitRefusals {
 
 impl Meter {
     /// A limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as "the fixed
-    /// limit of 128 keys". It never holds a client's text. Bytes of another protocol are no refusal.
+    /// limit of 128 keys". It never holds a client's text. A client that speaks the wrong protocol does not count.
     ///
     /// The call has no effect before [`Handle::track`].
     pub fn note_limit(&self, limit: &str) {

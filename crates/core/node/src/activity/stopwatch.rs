@@ -283,7 +283,7 @@ mod tests {
             assert_eq!(listed.iter().filter(|request| request.outcome == SlowOutcome::Cancelled).count(), expected / 2);
             assert!(listed.iter().all(|request| request.user.as_deref() == Some("reader")));
             meter.close();
-            assert_eq!(Arc::strong_count(&meter), 1, "the member lets go of a closed connection");
+            assert_eq!(Arc::strong_count(&meter), 1, "the member releases a closed connection's meter");
         }
     }
 }

@@ -20,7 +20,7 @@ fn entry(number: u64) -> DiaryEntry {
 }
 
 fn write(files: &mut Files<MemoryStorage>, number: u64) {
-    files.write(&encode(&entry(number)).expect("is short")).expect("writes");
+    files.write(&encode(&entry(number)).expect("the entry fits a line")).expect("writes");
 }
 
 fn numbers(storage: &mut MemoryStorage) -> (Vec<u64>, u64) {
@@ -29,7 +29,7 @@ fn numbers(storage: &mut MemoryStorage) -> (Vec<u64>, u64) {
 }
 
 #[test]
-fn what_was_written_is_read_back_after_a_restart() {
+fn entries_survive_a_restart() {
     let storage = MemoryStorage::new();
     let mut files = Files::new(storage.kill());
     write(&mut files, 1);
@@ -40,15 +40,15 @@ fn what_was_written_is_read_back_after_a_restart() {
 }
 
 #[test]
-fn every_kind_is_read_back_as_it_was_and_unknown_ones_do_no_harm() {
+fn each_kind_round_trips_and_an_unknown_kind_decodes_as_other() {
     for kind in DiaryKind::ALL {
-        let line = encode(&DiaryEntry { kind, ..entry(1) }).expect("is short");
-        assert_eq!(decode(line.trim_ascii_end()).expect("is whole").kind, kind);
+        let line = encode(&DiaryEntry { kind, ..entry(1) }).expect("the entry fits a line");
+        assert_eq!(decode(line.trim_ascii_end()).expect("the line is intact").kind, kind);
     }
-    let of_the_future = String::from_utf8(encode(&entry(1)).expect("is short")).expect("is text");
-    let content = of_the_future.split(CHECK).next().expect("is there").replace("pre-vote-failed", "brand-new");
+    let encoded = String::from_utf8(encode(&entry(1)).expect("the entry fits a line")).expect("is text");
+    let content = encoded.split(CHECK).next().expect("is there").replace("pre-vote-failed", "brand-new");
     let line = format!("{content}{CHECK}{:08x}\"}}", crc32c::crc32c(content.as_bytes()));
-    assert_eq!(decode(line.as_bytes()).expect("is whole").kind, DiaryKind::Other);
+    assert_eq!(decode(line.as_bytes()).expect("the line is intact").kind, DiaryKind::Other);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_flipped_bit_costs_its_line_and_no_other() {
     let mut storage = MemoryStorage::new();
     let mut files = Files::new(storage.kill());
     (1..=3).for_each(|number| write(&mut files, number));
-    let length = encode(&entry(1)).expect("is short").len();
+    let length = encode(&entry(1)).expect("the entry fits a line").len();
     for at in length..2 * length - 1 {
         let mut damaged = files.storage.fork();
         damaged.edit(NEWER, |content| content[at] ^= 0x08);
@@ -83,7 +83,7 @@ fn a_line_torn_by_a_crash_is_counted_and_the_next_begins_anew() {
 fn the_files_are_bounded_and_the_newest_entries_are_kept() {
     let storage = MemoryStorage::new();
     let mut files = Files::new(storage.kill());
-    let length = encode(&entry(10_000)).expect("is short").len() as u64;
+    let length = encode(&entry(10_000)).expect("the entry fits a line").len() as u64;
     let count = 3 * FILE_BYTES_MAX / length;
     for number in 10_000..10_000 + count {
         write(&mut files, number);
@@ -103,10 +103,10 @@ fn the_files_are_bounded_and_the_newest_entries_are_kept() {
 }
 
 #[test]
-fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_room() {
+fn on_a_full_disk_entries_stay_readable_and_are_written_later() {
     let storage = MemoryStorage::new();
     let files = Mutex::new(Files::new(storage.kill()));
-    let keep_all = |numbers: std::ops::RangeInclusive<u64>| {
+    let write_all = |numbers: std::ops::RangeInclusive<u64>| {
         let (commands, receiver) = sync_channel(WAITING_MAX);
         let diary_sender = DiarySender { commands };
         numbers.for_each(|number| diary_sender.write(entry(number)));
@@ -114,16 +114,16 @@ fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_
         run_writer(&files, &Commands(receiver), SYNC_AFTER);
     };
     let read_all = || lock(&files).read().expect("reads").entries.iter().map(|entry| entry.unix_milliseconds).collect();
-    keep_all(1..=2);
+    write_all(1..=2);
     let full = storage.content(NEWER).expect("is there").len() as u64 + 10;
     lock(&files).storage.set_capacity(Some(full));
-    keep_all(3..=4);
+    write_all(3..=4);
     let all: Vec<u64> = read_all();
     assert_eq!((all, numbers(&mut lock(&files).storage).0), (vec![1, 2, 3, 4], vec![1, 2]));
     lock(&files).storage.set_capacity(None);
-    keep_all(5..=6);
+    write_all(5..=6);
     lock(&files).storage.fail_next(Operation::Write, io::ErrorKind::Other);
-    keep_all(7..=8);
+    write_all(7..=8);
     assert_eq!(numbers(&mut lock(&files).storage), ((1..=8).collect(), 0));
 }
 
@@ -131,11 +131,11 @@ fn what_a_full_disk_does_not_take_is_read_from_memory_and_written_when_there_is_
 fn the_buffer_of_unwritten_lines_keeps_the_newest() {
     let mut files = Files::new(MemoryStorage::new().kill());
     files.storage.set_capacity(Some(0));
-    let length = encode(&entry(10_000)).expect("is short").len();
+    let length = encode(&entry(10_000)).expect("the entry fits a line").len();
     let count = 2 * UNWRITTEN_BYTES_MAX / length;
     let mut lost = 0;
     for number in 10_000..10_000 + count as u64 {
-        let (more, written) = files.add(encode(&entry(number)).expect("is short"));
+        let (more, written) = files.add(encode(&entry(number)).expect("the entry fits a line"));
         assert!(written.is_err(), "there is no room");
         lost += more;
     }
@@ -160,8 +160,8 @@ fn queued_entries_are_written_before_the_flush_returns() {
         diary_sender.write(entry(1));
         // A flush without its timeout.
         let (flushed, all_written) = sync_channel(1);
-        diary_sender.commands.send(Command::Flush(flushed)).expect("somebody keeps the diary");
-        all_written.recv().expect("it says when");
+        diary_sender.commands.send(Command::Flush(flushed)).expect("the writer runs");
+        all_written.recv().expect("the writer confirms the flush");
         done.send(numbers(&mut lock(files).storage).0).expect("is received");
     });
     assert_eq!(wait.recv().expect("was sent"), [1]);

@@ -60,8 +60,7 @@ impl Mailbox {
 
     /// For an owner that needs [`Notice::guard`](super::Notice::guard).
     ///
-    /// All mailboxes of one protocol name the same guards, before their
-    /// first watch.
+    /// All mailboxes of one protocol name the same guards, before their first watch.
     #[must_use]
     pub fn with_guards(self, guards: Guards) -> Mailbox {
         self.hub.dispatchers[guards.table.group()].guards.get_or_init(|| guards);

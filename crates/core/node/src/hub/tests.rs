@@ -60,7 +60,7 @@ impl Fixture {
 }
 
 #[test]
-fn what_waits_is_counted_for_the_table_that_is_watched() {
+fn unread_changes_count_for_the_watched_table() {
     let mut fixture = Fixture::new();
     let others = fixture.hub.mailbox();
     others.watch(TableId(0x11), Interest::Prefix(Bytes::new()), 1);
@@ -99,7 +99,7 @@ fn a_slow_watch_is_lost_and_gets_its_revision_to_resume_from() {
 }
 
 #[test]
-fn one_revision_may_have_more_changes_than_the_capacity_of_an_empty_box() {
+fn an_empty_mailbox_takes_one_revision_beyond_its_limit_on_changes() {
     let mut fixture = Fixture::new();
     let keys: Vec<String> = (0..3 * CAPACITY).map(|number| format!("busy/{number}")).collect();
     let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
@@ -125,7 +125,7 @@ fn a_gap_in_the_change_feed_loses_every_watch() {
 }
 
 #[test]
-fn a_change_is_one_notice_for_all_whom_it_concerns() {
+fn all_watchers_of_a_change_share_one_notice() {
     let mut state = State::new(&[TableSpec { id: TABLE, name: "table", history: History::Kept }]);
     let hub = Arc::new(Hub::new(state.revision(), 100, BYTES));
     let boxes = [hub.mailbox(), hub.mailbox()];
@@ -149,7 +149,7 @@ fn a_change_is_one_notice_for_all_whom_it_concerns() {
     assert!(notices.iter().all(|notice| Arc::ptr_eq(notice, &notices[0])));
     // All watchers get the encoding that the first one made.
     assert_eq!(notices[3].form(1, |change| change.key.to_bytes()), "a");
-    assert_eq!(notices[0].form(1, |_| panic!("it was made before")), "a");
+    assert_eq!(notices[0].form(1, |_| panic!("the encoding is cached")), "a");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_compaction_loses_no_watch_while_the_hub_lags() {
 }
 
 #[test]
-fn only_changes_in_tables_without_watches_pass_by() {
+fn only_changes_of_unwatched_tables_skip_the_dispatch() {
     const OTHER: TableId = TableId(0x11);
     let mut state = State::new(&[TABLE, OTHER].map(|id| TableSpec { id, name: "test", history: History::Kept }));
     let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
@@ -197,7 +197,7 @@ fn only_changes_in_tables_without_watches_pass_by() {
     assert!(hub.pass(&state) && hub.dispatched() == state.revision());
     put(&mut state, TABLE);
     put(&mut state, OTHER);
-    assert!(!hub.pass(&state), "the change before the last one is not handed out yet");
+    assert!(!hub.pass(&state), "the change before the last one is not dispatched yet");
     hub.dispatch(&state);
     assert!(matches!(mailbox.try_recv(), Some(Delivery::Changes { revision, .. }) if revision == state.revision() - 1));
     mailbox.unwatch(BUSY);
@@ -215,7 +215,7 @@ fn two_protocols() -> State {
     state
 }
 
-/// Puts rows with numbers behind a prefix as their keys, in one revision. Returns that revision.
+/// Puts rows whose keys are a prefix and a number, in one revision. Returns that revision.
 fn fill(state: &mut State, table: TableId, prefix: &str, rows: usize, value_bytes: usize) -> u64 {
     let mut transaction = state.begin(1);
     let value = vec![7; value_bytes];
@@ -315,7 +315,7 @@ fn a_compaction_loses_no_watch_of_another_protocol() {
     let last = fill(&mut state, TABLE, "key", 1, 0);
     let mut transaction = state.begin(1);
     transaction.compact_tables(TABLE, last).expect("it is the newest revision");
-    transaction.finish().expect("the point moved");
+    transaction.finish().expect("the compaction point moved");
     state.reclaim(usize::MAX);
     hub.dispatch(&state);
     assert_eq!((counts(&own), counts(&neighbour)), (vec![(first, None)], vec![(first, Some(1))]));
@@ -332,7 +332,7 @@ fn a_huge_revision_delays_no_other_protocol() {
     let huge = fill(&mut state, TABLE, "key/", ROWS, 0);
 
     let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().expect("a runtime");
-    // The only other thread is taken, so the huge revision is not handed out before the test allows it.
+    // The only other thread is taken, so the huge revision is not dispatched before the test allows it.
     let (allow, allowed) = std::sync::mpsc::channel::<()>();
     runtime.spawn_blocking(move || allowed.recv());
     runtime.spawn(hub.clone().follow(published));

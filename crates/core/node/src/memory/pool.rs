@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::{Mutex, Notify};
 
-/// An amount of bytes. More than its size is handed out only while it is empty, or as an overdraft.
+/// A pool of `size` bytes. It grants a larger request only while no bytes are held, or as an overdraft.
 #[derive(Debug)]
 pub(super) struct Pool {
     pub(super) size: usize,

@@ -76,7 +76,7 @@ fn a_small_message_goes_on_when_another_small_one_is_freed() {
 }
 
 #[test]
-fn a_message_beyond_the_budget_overdraws_it_beside_memory_that_stays_and_is_not_overtaken() {
+fn a_huge_message_overdraws_the_budget_despite_lasting_charges_and_is_not_overtaken() {
     let memory = memory();
     let share = memory.share(GREEDY);
     let other = memory.share(GREEDY);

@@ -77,7 +77,7 @@ async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
     }
     let third = run(&members, 3, encryption(&authority, "m3", "127.0.0.1", false)).await;
     let goal = one.status().applied;
-    wait_for_status(&third.handle(), "what the others have", |status| status.applied >= goal).await;
+    wait_for_status(&third.handle(), "the third member's catch-up", |status| status.applied >= goal).await;
     for running in [third, second, first] {
         running.stop().await;
     }
@@ -100,7 +100,7 @@ async fn an_entry_that_takes_several_rounds_of_reads_arrives_with_and_without_tl
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_ensemble_learns_to_encrypt_one_member_after_the_other() {
+async fn a_rolling_restart_enables_tls_between_members() {
     let members = three();
     let authority = Authority::default();
     let certified = |id: usize, optional| encryption(&authority, &format!("m{id}"), "127.0.0.1", optional);

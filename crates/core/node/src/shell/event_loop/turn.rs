@@ -178,7 +178,7 @@ impl Core {
         }
         let mut effects = self.member.drain(now);
         self.shared.activity.note_entries(began, std::mem::take(&mut effects.entry_traces));
-        self.show_confirmation(now, began);
+        self.publish_confirmation(now, began);
         keeps_running &= self.carry_out(effects);
         let ended = Instant::now();
         self.member.turn_ended(self.clock.nanoseconds(ended));
@@ -209,7 +209,7 @@ impl Core {
     }
 
     /// Publishes until when this member may act as leader. `began` is the same moment as `now`.
-    fn show_confirmation(&self, now: Now, began: Instant) {
+    fn publish_confirmation(&self, now: Now, began: Instant) {
         let began = u64::try_from(began.duration_since(self.shared.started).as_nanos()).unwrap_or(u64::MAX);
         let left = self.member.confirmed_until().checked_sub(now.nanoseconds);
         self.shared.confirmed_until.store(left.map_or(0, |left| began.saturating_add(left)), Ordering::Release);
@@ -375,7 +375,7 @@ mod tests {
 
     impl Drop for DropReporter {
         fn drop(&mut self) {
-            self.0.send(thread::current().id()).expect("somebody waits");
+            self.0.send(thread::current().id()).expect("the test holds the receiver");
         }
     }
 
@@ -384,8 +384,8 @@ mod tests {
         let (published, mut follow) = watch::channel(Arc::new(1));
         for (newest, wake) in [(2, false), (3, true), (4, false)] {
             let before = replace_view(&published, Arc::new(newest), wake);
-            assert_eq!((*before, Arc::strong_count(&before)), (newest - 1, 1), "nobody else holds it");
-            assert_eq!(follow.has_changed().expect("it is followed"), wake);
+            assert_eq!((*before, Arc::strong_count(&before)), (newest - 1, 1), "the old view is released");
+            assert_eq!(follow.has_changed().expect("the sender exists"), wake);
             assert_eq!(**follow.borrow_and_update(), newest);
         }
     }
@@ -395,6 +395,6 @@ mod tests {
         let runtime = Runtime::new().expect("threads can be started");
         let (sender, receiver) = channel();
         drop_in_background(runtime.handle(), DropReporter(sender));
-        assert_ne!(receiver.recv().expect("it goes"), thread::current().id());
+        assert_ne!(receiver.recv().expect("the value is dropped"), thread::current().id());
     }
 }

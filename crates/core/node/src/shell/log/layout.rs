@@ -1,4 +1,4 @@
-//! Positions of Raft entries in the log's segments, for reads and purges.
+//! Positions of Raft entries in the log's segments, for reads and purges. The head of `shell::log` defines the terms.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -39,7 +39,7 @@ impl LogIndex {
         Some((places.records[position.checked_sub(1)?].0, places.end.0))
     }
 
-    /// The newest durable record with entries or a ballot.
+    /// The newest durable record with entries or a ballot (term and vote).
     pub(in crate::shell) fn durable(&self) -> Sequence {
         self.lock().end.0
     }

@@ -68,7 +68,7 @@ impl LogReader {
         self.index.read(&mut folder, fetch)
     }
 
-    /// Serves the member until its core thread ends. At most two reads wait for each peer, and three for the member
+    /// Serves the member until its event loop ends. At most two reads wait for each peer, and three for the member
     /// itself.
     pub(in crate::shell) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
         for fetch in fetches {

@@ -385,10 +385,10 @@ mod tests {
 
     use super::*;
 
-    const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+    const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
     #[test]
-    fn a_full_disk_at_the_first_meeting_is_not_taken_for_a_changed_data_folder() {
+    fn a_full_disk_at_the_first_handshake_is_not_reported_as_a_changed_data_folder() {
         let says_changed = |why| HandshakeError::of_identity(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
         assert!(says_changed(PeerIdentityError::OtherFolder { known: 1, found: 2 }));
         assert!(!says_changed(PeerIdentityError::Unwritten(std::io::ErrorKind::StorageFull.into())));
@@ -410,13 +410,13 @@ mod tests {
         for piece in pieces {
             stream.write_all(piece).await.unwrap();
             let answered = timeout(Duration::from_millis(5), stream.readable()).await.is_ok();
-            assert!(!answered, "before the request was whole");
+            assert!(!answered, "the response came before the request was complete");
         }
         stream.write_all(last).await.unwrap();
         let mut answer = String::new();
-        timeout(LOCK_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
+        timeout(TEST_TIMEOUT, stream.read_to_string(&mut answer)).await.unwrap().unwrap();
         drop(stream);
-        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
+        timeout(TEST_TIMEOUT, member).await.unwrap().unwrap();
         answer
     }
 
@@ -436,7 +436,7 @@ mod tests {
 
     /// A failure of this test means that the wire format has changed incompatibly.
     #[test]
-    fn greetings_are_encoded_so() {
+    fn the_wire_format_of_greetings_is_stable() {
         let hex = |newest| -> String { greeting().encode(newest).iter().map(|byte| format!("{byte:02x}")).collect() };
         let numbers = "0100000000000000020000000000000004030000000000000201000000000000";
         assert_eq!(hex(false), format!("434e434c030001{numbers}01006502006d310300683a31"));
@@ -454,13 +454,13 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let member = tokio::spawn(async move { answer(MaybeTls::Plain(listener.accept().await.unwrap().0)).await });
         let mut stream = MaybeTls::Plain(TcpStream::connect(address).await.unwrap());
-        let greeted = timeout(LOCK_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
-        timeout(LOCK_TIMEOUT, member).await.unwrap().unwrap();
+        let greeted = timeout(TEST_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
+        timeout(TEST_TIMEOUT, member).await.unwrap().unwrap();
         greeted
     }
 
     #[tokio::test]
-    async fn members_tell_each_other_their_releases() {
+    async fn the_handshake_exchanges_both_releases() {
         let welcomed = |newest| async move {
             greet(newest, |mut stream| async move {
                 let received = Handshake::receive(&mut stream).await.unwrap();
@@ -473,7 +473,7 @@ mod tests {
             .unwrap()
         };
         assert_eq!(welcomed(true).await, greeting().release);
-        assert_eq!(welcomed(false).await, Release::first(), "the first greeting has no place for it");
+        assert_eq!(welcomed(false).await, Release::first(), "a greeting of version 3 has no release");
     }
 
     #[tokio::test]

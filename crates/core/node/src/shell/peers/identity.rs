@@ -128,12 +128,12 @@ mod tests {
         let storage = MemoryStorage::new();
         let (mut checked, problem) = PeerIdentities::open(storage.clone()).expect("opens");
         assert_eq!(problem, None);
-        checked.verify(NodeId(2), 7).expect("it was never met");
+        checked.verify(NodeId(2), 7).expect("a new peer is accepted");
         let (mut checked, _) = PeerIdentities::open(storage.crash(1)).expect("opens after a loss of power");
-        checked.verify(NodeId(2), 7).expect("it is the same");
-        checked.verify(NodeId(3), 9).expect("another may come");
+        checked.verify(NodeId(2), 7).expect("the folder ID is unchanged");
+        checked.verify(NodeId(3), 9).expect("a second peer is accepted");
         for _ in 0..2 {
-            let refused = checked.verify(NodeId(2), 8).expect_err("its disk is another");
+            let refused = checked.verify(NodeId(2), 8).expect_err("the folder ID has changed");
             assert!(matches!(refused, PeerIdentityError::OtherFolder { known: 7, found: 8 }), "{refused}");
         }
     }
@@ -142,14 +142,14 @@ mod tests {
     fn every_changed_byte_of_the_file_is_noticed() {
         let storage = MemoryStorage::new();
         PeerIdentities::open(storage.clone()).expect("opens").0.verify(NodeId(2), 7).expect("writes");
-        let length = storage.content(FILE).expect("it is there").len();
+        let length = storage.content(FILE).expect("the file exists").len();
         for at in 0..length {
             for cut in [true, false] {
                 let damaged = storage.fork();
                 damaged.edit(FILE, |bytes| if cut { bytes.truncate(at) } else { bytes[at] ^= 1 });
                 let (mut checked, problem) = PeerIdentities::open(damaged.kill()).expect("opens");
                 assert!(problem.is_some(), "byte {at}");
-                checked.verify(NodeId(2), 8).expect("nothing is known any more");
+                checked.verify(NodeId(2), 8).expect("the saved IDs are discarded");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Send queue of one lane to a peer, and its writes to the socket.
+//! Send queue of one *lane* (the control or the bulk connection to a peer), and its writes to the socket.
 //!
 //! The sender writes to the socket itself, because waking a task takes longer than the write. The lane's task writes
 //! only the bytes that the socket does not take at once.
@@ -96,7 +96,7 @@ impl Outbox {
         *self.lock() = Queue::default();
     }
 
-    /// The lane's task: finishes partial writes, and sends a ping after each `ping_every` without one.
+    /// The lane's task: finishes partial writes, and sends a ping after each `ping_every` without a partial write.
     ///
     /// # Errors
     /// The connection has ended, or the outbox is closed. The task never returns otherwise.
@@ -207,7 +207,7 @@ mod tests {
     async fn more_than_the_socket_takes_arrives_whole_and_in_order() {
         let (near, mut far) = connected().await;
         let outbox = Arc::new(Outbox::default());
-        assert!(!outbox.push(|| unreachable!("nothing is encoded for nobody"), LIMIT));
+        assert!(!outbox.push(|| unreachable!("a closed outbox encodes no message"), LIMIT));
         let serving = tokio::spawn({
             let outbox = outbox.clone();
             outbox.attach(&near, None);
@@ -251,7 +251,7 @@ mod tests {
     }
     /// The runtime has its own thread, so that a task that never yields fails this test and does not hang it.
     #[test]
-    fn a_box_that_was_closed_before_its_task_runs_again_ends_the_task() {
+    fn closing_an_outbox_ends_its_waiting_task() {
         let (sender, ended) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -208,11 +208,14 @@ mod tests {
         let peer_set = peer_set.follow(NodeId(1), &membership(&[1, 2, 5], 5));
         assert_eq!(ids(&peer_set), [2, 5, 6]);
         let known = peer_set.follow(NodeId(1), &membership(&[1, 5, 6], 6));
-        assert!(Arc::ptr_eq(&known.peers[&NodeId(6)], &guest), "its connections stand");
+        assert!(Arc::ptr_eq(&known.peers[&NodeId(6)], &guest), "the guest keeps its connections");
         assert_eq!(guest.address().peer, "m6:7271");
         let mut moved = membership(&[1, 5, 6], 6);
         moved.list[2].peer = "elsewhere:7271".to_owned();
-        assert!(Arc::ptr_eq(&known.follow(NodeId(1), &moved).peers[&NodeId(6)], &guest), "they stand though it moves");
+        assert!(
+            Arc::ptr_eq(&known.follow(NodeId(1), &moved).peers[&NodeId(6)], &guest),
+            "a new address closes no connection"
+        );
         assert_eq!(guest.address().peer, "elsewhere:7271");
         let removed = peer_set.follow(NodeId(1), &membership(&[1, 5], 6));
         assert_eq!(ids(&removed), [5]);

@@ -128,10 +128,10 @@ impl SnapshotSender {
         };
         let mut piece = read(*at).await?;
         while !piece.is_empty() {
-            let behind = *at + piece.len() as u64;
-            let (sent, next) = tokio::join!(within(PIECE_TIMEOUT, stream.write_all(&piece)), read(behind));
+            let piece_end = *at + piece.len() as u64;
+            let (sent, next) = tokio::join!(within(PIECE_TIMEOUT, stream.write_all(&piece)), read(piece_end));
             sent?;
-            *at = behind;
+            *at = piece_end;
             crash_site("transfer.send.after-piece");
             self.store.report_progress(to, true, *at, &mut reported_at);
             let ahead = pace.worked(piece.len(), began.elapsed());

@@ -35,9 +35,9 @@ mod tests {
     use super::{Folder, FolderError, once_unlocked};
 
     #[test]
-    fn a_start_waits_for_its_own_process_and_for_no_other() {
+    fn a_start_waits_only_for_a_lock_of_its_own_process() {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut former = Some(Folder::open(folder.path()).expect("it is free"));
+        let mut former = Some(Folder::open(folder.path()).expect("the folder is unlocked"));
         let opened = once_unlocked(|| Folder::open(folder.path()).inspect_err(|_| former = None));
         assert!(opened.is_ok() && former.is_none());
 

@@ -95,7 +95,7 @@ impl LogRepair<'_> {
     /// Sets the log aside, and begins a new one with the snapshot and this member's promises.
     ///
     /// # Errors
-    /// The member must not take part. Nothing was changed then, unless the storage failed.
+    /// The log cannot be repaired safely, so the member must not start. Nothing was changed, unless the storage failed.
     pub(super) fn replace_log<S: Storage>(&self, storage: &mut S, damage: &Damage<'_>) -> Result<(), RecoveryError> {
         let Promises { mark, is_complete, unsupported, salvage } =
             Promises::read(storage).map_err(|source| self.unreadable(source))?;
@@ -153,7 +153,7 @@ impl LogRepair<'_> {
     }
 }
 
-/// Appends the entries that were set aside, up to the first hole. A failed read or a full disk leaves the rest to the
+/// Appends the entries that were set aside, up to the first gap. A failed read or a full disk leaves the rest to the
 /// running member.
 pub(super) fn append_intact_entries<S: Storage>(
     writer: &mut LogWriter<S>,

@@ -131,7 +131,7 @@ impl<S: Storage> ScrubRound<S> {
                     Err(problem) => Read::Refused(problem),
                 },
             };
-            let (target, _) = self.reading.take().expect("it was just read from");
+            let (target, _) = self.reading.take().expect("a file is being read");
             if let Some(found) = self.found(target, read) {
                 return found;
             }
@@ -209,7 +209,7 @@ impl DamagedSegments {
         self.segments.is_empty()
     }
 
-    /// The events for the member before the next check: now and then, one for each damaged segment.
+    /// The events for the member before the next check: one for each damaged segment, whenever a report is due.
     pub fn due_events(&mut self) -> Vec<Event> {
         let due = self.checks.is_multiple_of(REPORT_EVERY_CHECKS);
         self.checks += 1;

@@ -102,7 +102,7 @@ impl Blocks {
             return Ok(None);
         }
         source.read_exact(&mut self.block[1..]).map_err(|problem| of_kind(begin, &problem))?;
-        let header = self.block.first_chunk().expect("it was just given this length");
+        let header = self.block.first_chunk().expect("the buffer has the length of a header");
         let bytes = block_bytes(header).map_err(|problem| at(begin, &problem))?;
         self.block_end = begin + bytes as u64;
         self.block.resize(bytes, 0);

@@ -83,17 +83,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_go_on_as_long_as_something_gets_across() {
+    fn a_transfer_is_retried_while_it_makes_progress() {
         let mut attempts = TransferAttempts::default();
         for at in 1..20 {
             assert!(attempts.broke(at * 100));
         }
         let without_progress = (0..).take_while(|_| attempts.broke(1900)).count();
-        assert_eq!(without_progress, 4, "the fifth in vain is the last");
+        assert_eq!(without_progress, 4, "the fifth attempt without progress is the last");
     }
 
     #[test]
-    fn a_beginning_goes_on_only_as_a_part_of_the_same_file() {
+    fn a_partial_file_resumes_only_the_same_snapshot() {
         let mut partial = PartialSnapshot::new(100, 7, ());
         partial.received(40);
         assert_eq!((partial.at(), partial.left()), (40, 60));

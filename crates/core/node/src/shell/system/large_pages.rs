@@ -68,7 +68,7 @@ mod tests {
     use super::{LARGE_STATE_BYTES, LargePages};
 
     #[test]
-    fn only_a_large_snapshot_gets_them() {
+    fn only_a_large_snapshot_gets_large_pages() {
         let folder = tempfile::tempdir().unwrap();
         assert!(LargePages::for_snapshots(&folder.path().join("missing")).is_none());
         for bytes in [1, LARGE_STATE_BYTES - 1, LARGE_STATE_BYTES] {
@@ -83,7 +83,7 @@ mod tests {
         let two = LargePages::for_state(LARGE_STATE_BYTES);
         drop(one);
         let refused = os::are_large_pages_disabled();
-        assert!(!refused.expect("Linux tells"), "one is still held");
+        assert!(!refused.expect("Linux reports the setting"), "one guard still exists");
         drop(two);
     }
 }

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_takes_as_long_as_its_pace_says_and_a_pause_is_not_caught_up_on() {
+    fn work_follows_the_rate_and_idle_time_earns_no_burst() {
         let mut pace = RateLimiter::new(1_000_000);
         let mut now = Duration::ZERO;
         let mut work = |bytes: usize, now: &mut Duration| {

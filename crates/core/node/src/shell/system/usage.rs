@@ -13,7 +13,7 @@ use crate::shell::data_folder::{DIVERGED_FILE, LOG_FOLDER, SNAPSHOT_FOLDER, form
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts a thread that measures until the member is dropped. The stop does not join it, because the disk may hang.
+/// Starts a thread that measures until the member is dropped. Shutdown does not join it, because the disk may hang.
 pub(in crate::shell) fn start(data: &Path, shared: &Arc<Shared>) -> io::Result<()> {
     let data = data.to_owned();
     let shared = Arc::downgrade(shared);
@@ -24,7 +24,7 @@ fn run(data: &Path, shared: &Weak<Shared>) {
     loop {
         let measured = measure(data);
         let Some(shared) = shared.upgrade() else { return };
-        // After an error the last budget stays, and the log still finds a full disk.
+        // After an error the member keeps the last measurement. The log detects a full disk by its own writes.
         if let Ok(usage) = measured {
             shared.inbox.post(Event::DiskMeasured(usage));
         }
@@ -51,7 +51,7 @@ fn measure(data: &Path) -> io::Result<DiskUsage> {
     let snapshots = Sizes::of(&snapshot_folder)?;
     let mut set_aside_bytes = log.set_aside + snapshots.set_aside;
     for former in former_folders(data)? {
-        // An operator may be deleting them.
+        // An operator may be deleting these folders, so errors are ignored.
         let sizes = [LOG_FOLDER, SNAPSHOT_FOLDER].into_iter().filter_map(|part| Sizes::of(&former.join(part)).ok());
         set_aside_bytes += sizes.map(|sizes| sizes.used + sizes.spare + sizes.set_aside).sum::<u64>();
     }
@@ -74,7 +74,7 @@ fn free_bytes(folder: &Path) -> io::Result<u64> {
     Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
-/// Bytes of the files of one folder.
+/// Bytes of one folder's files: in use, kept for reuse (`spare`), and kept by a repair (`set_aside`).
 #[derive(Default)]
 struct Sizes {
     used: u64,

@@ -388,7 +388,7 @@ impl Ensemble {
         assert!(hashes.len() == 1, "{case}: the members differ");
         for (&id, process) in &self.processes {
             self.check_state(id, process, case);
-            assert!(process.member.raft().status().missing.is_none(), "{case}: member {id} still misses something");
+            assert!(process.member.raft().status().missing.is_none(), "{case}: member {id} still lacks entries");
         }
     }
 }

@@ -89,12 +89,12 @@ fn outcomes(folders: &Folders, id: u64, members: u64) -> Outcomes {
 }
 
 #[test]
-fn on_one_of_three_nothing_is_lost_and_no_wrong_answer_is_given() {
+fn corruption_on_one_of_three_members_loses_no_acknowledged_write() {
     let (mut before, lagging) = Ensemble::with_a_follower_left_behind(3);
     before.stop();
     let damaged = before.ids().into_iter().find(|&id| id != lagging).unwrap();
     let outcomes = outcomes(&before.folders[&damaged], damaged, 3);
-    assert!(outcomes.len() > 5, "damage comes to different ends: {}", outcomes.len());
+    assert!(outcomes.len() > 5, "too few distinct outcomes: {}", outcomes.len());
     let mut repaired = 0;
     for (outcome, (count, example, folders)) in outcomes {
         let case = format!("{example} ({count} like it), which starts as {outcome:?}");
@@ -113,7 +113,7 @@ fn on_one_of_three_nothing_is_lost_and_no_wrong_answer_is_given() {
         ensemble.check_converged(&case);
         repaired += usize::from(outcome.is_some() && ensemble.was_missing(damaged));
     }
-    assert!(repaired > 0, "some of it had to be fetched from the peers");
+    assert!(repaired > 0, "at least one repair fetches entries from peers");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_member_whose_newest_segment_is_gone_joins_as_new_and_never_with_an_empty_vo
 }
 
 #[test]
-fn alone_there_is_the_right_data_or_a_refusal_that_names_the_file() {
+fn a_single_member_recovers_all_data_or_refuses_and_names_the_file() {
     let mut before = Ensemble::new(1);
     before.fill();
     before.stop();
@@ -170,6 +170,6 @@ fn a_snapshot_that_cannot_be_read_for_a_while_costs_nothing() {
         assert!(refusal.contains(newest) && refusal.contains("Restart the member"), "{refusal}");
         assert_eq!(with_fault.snapshots.names(), names, "nothing is set aside");
         with_fault.snapshots.make_readable(false);
-        assert_eq!(start(&with_fault, 1, members).unwrap().outline(), right, "and nothing was cut out of the log");
+        assert_eq!(start(&with_fault, 1, members).unwrap().outline(), right, "the log was not truncated");
     }
 }

@@ -29,7 +29,7 @@ fn open_with(storage: MemoryStorage, reserve: usize) -> (LogWriter<MemoryStorage
         ControlFlow::<()>::Continue(())
     };
     log.replay(add).expect("the log is readable");
-    let folded = fold.finish().expect("the log says where it begins");
+    let folded = fold.finish().expect("the log has a base");
     (LogWriter::new(log, layout, SEGMENT), folded)
 }
 
@@ -52,7 +52,7 @@ fn base(previous: (u64, u64), term: u64, at: u64) -> Write<Batch> {
 fn write_all(writer: &mut LogWriter<MemoryStorage>, writes: Vec<Write<Batch>>) {
     writer.take(writes);
     writer.flush().expect("writes");
-    assert!(writer.queue.is_empty(), "there is room for all of it");
+    assert!(writer.queue.is_empty(), "all writes fit the disk");
 }
 
 /// A log writer, and the expected result of replaying all its writes.
@@ -67,7 +67,7 @@ impl Pair {
     }
 
     fn write(&mut self, write: Write<Batch>) {
-        self.whole.absorb(write.clone()).expect("fits the whole");
+        self.whole.absorb(write.clone()).expect("the write continues the log");
         write_all(&mut self.writer, vec![write]);
     }
 
@@ -76,7 +76,7 @@ impl Pair {
         let Pair { mut writer, whole } = self;
         let segments = writer.log.status().segments;
         writer.purge(Index(at)).expect("purges");
-        assert!(writer.log.status().segments < segments, "something was given back");
+        assert!(writer.log.status().segments < segments, "a segment was purged");
         let (writer, folded) = open(writer.log.close().expect("closes"));
         assert_eq!(folded, whole);
         Pair { writer, whole }
@@ -114,7 +114,7 @@ fn a_log_can_be_purged_repeatedly() {
 }
 
 #[test]
-fn the_record_that_says_where_the_log_begins_is_not_given_back() {
+fn a_purge_keeps_the_record_with_the_base() {
     let mut pair = Pair::new();
     for index in 0..30 {
         pair.write(write((u64::from(index > 0), index), None, vec![entry(1, 1, 9000)]));
@@ -141,15 +141,15 @@ fn a_follower_that_installed_a_snapshot_far_ahead_starts_again() {
 }
 
 #[test]
-fn a_log_that_begins_in_the_middle_without_saying_so_is_refused() {
+fn a_purged_log_without_a_base_is_refused() {
     let mut fold = LogReplay::new(Membership::default());
-    fold.add(write((1, 5), None, vec![entry(1, 1, 10)])).expect("may be the rest of a log");
-    let refused = fold.finish().expect_err("nothing said that it may begin there");
+    fold.add(write((1, 5), None, vec![entry(1, 1, 10)])).expect("a later record may have the base");
+    let refused = fold.finish().expect_err("no record has a base");
     assert!(refused.to_string().contains("starts after entry 5@1"), "{refused}");
 }
 
 #[test]
-fn a_batch_larger_than_a_segment_is_written_in_pieces_whose_places_are_known() {
+fn a_batch_larger_than_a_segment_is_split_and_indexed() {
     let (mut writer, _) = open(MemoryStorage::default());
     let writes = (0..60).map(|index| write((u64::from(index > 0), index), None, vec![entry(1, 3, 4000)]));
     let writes: Vec<Write<Batch>> = writes.collect();
@@ -229,7 +229,8 @@ impl Full {
     fn new() -> Full {
         let storage = MemoryStorage::default();
         let (writer, durable) = open_with(storage.clone(), 1);
-        let used = storage.names().iter().map(|name| storage.content(name).expect("it is there").len() as u64).sum();
+        let used =
+            storage.names().iter().map(|name| storage.content(name).expect("the file exists").len() as u64).sum();
         storage.set_capacity(Some(used));
         let mut full = Full { storage, writer, whole: durable.clone(), durable, ticket: 0 };
         while !full.waits() {
@@ -247,7 +248,7 @@ impl Full {
     fn put(&mut self, write: Write<Batch>) {
         self.ticket += 1;
         let write = Write { ticket: Ticket(self.ticket), ..write };
-        self.whole.absorb(write.clone()).expect("it fits");
+        self.whole.absorb(write.clone()).expect("the write continues the log");
         self.writer.take([write]);
         let written = self.writer.flush().expect("a full disk is no failure");
         if written == Some(Ticket(self.ticket)) {
@@ -263,7 +264,7 @@ impl Full {
 }
 
 #[test]
-fn what_finds_no_room_waits_in_order_and_is_written_when_there_is_some() {
+fn on_a_full_disk_writes_wait_in_order_until_space_is_free() {
     let mut full = Full::new();
     assert!(full.ticket > 10, "the reserve was used first");
     assert_eq!(full.found(), full.durable, "nothing else was acknowledged");
@@ -281,7 +282,7 @@ fn what_finds_no_room_waits_in_order_and_is_written_when_there_is_some() {
 }
 
 #[test]
-fn a_snapshot_makes_room_though_what_is_before_it_waits_for_some() {
+fn a_new_base_overtakes_waiting_writes_and_frees_space() {
     let mut full = Full::new();
     let end = full.ticket;
     // The member has saved a snapshot of all durable entries.
@@ -309,7 +310,7 @@ fn an_older_queued_base_does_not_undo_a_base_that_overtook_it() {
 }
 
 #[test]
-fn no_base_is_written_ahead_of_a_cut_that_changes_what_it_is() {
+fn a_base_does_not_overtake_a_truncation_of_its_entry() {
     let mut full = Full::new();
     let end = full.ticket;
     // The end is replaced by the entries of another leader, and the base is one of those.

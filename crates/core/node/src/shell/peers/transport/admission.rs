@@ -22,10 +22,10 @@ impl Transport {
         let handshake = self.check_receiver(handshake).and_then(|handshake| self.check_ensemble(handshake))?;
         let peer = match self.peer(handshake.from) {
             Some(peer) => peer,
-            None => self.receive_newer(&handshake)?,
+            None => self.add_guest(&handshake)?,
         };
         self.verify(&handshake).await.map_err(|why| HandshakeError::of_identity(handshake.from, why))?;
-        if self.is_unplaced() && handshake.knows_ensemble() && peer.address().name != handshake.name {
+        if self.awaits_membership() && handshake.knows_ensemble() && peer.address().name != handshake.name {
             // The configuration gives this ID to another member.
             peer.locate(&handshake);
         }
@@ -36,7 +36,7 @@ impl Transport {
     /// Checks that the greeting is addressed to this member.
     fn check_receiver(&self, handshake: Handshake) -> Result<Handshake, HandshakeError> {
         let is_same_name = handshake.ensemble == self.ensemble;
-        if is_same_name && handshake.gives_number_to(self.own.id, self.is_unplaced()) {
+        if is_same_name && handshake.gives_number_to(self.own.id, self.awaits_membership()) {
             self.shared.inbox.post(Event::Numbered { number: handshake.to });
             return Err(HandshakeError::Numbered { own: self.own.id, number: handshake.to });
         }
@@ -97,12 +97,12 @@ impl Transport {
     }
 
     /// Whether this member joins, and knows the IDs of the members by its configuration alone.
-    fn is_unplaced(&self) -> bool {
+    fn awaits_membership(&self) -> bool {
         self.joins && self.peer_set.load().membership.ensemble_id == 0
     }
 
     /// Adds a dialler to the peer set, if it joined after the newest membership that this member has.
-    fn receive_newer(self: &Arc<Self>, handshake: &Handshake) -> Result<Arc<Peer>, HandshakeError> {
+    fn add_guest(self: &Arc<Self>, handshake: &Handshake) -> Result<Arc<Peer>, HandshakeError> {
         let _guard = self.replacing.lock().expect("no holder of the peer set panics");
         let peer_set = self.peer_set.load_full();
         if let Some(peer) = peer_set.peers.get(&handshake.from) {
@@ -117,7 +117,7 @@ impl Transport {
         let larger = peer_set.receive(handshake).ok_or_else(|| HandshakeError::TooManyUnknownPeers(boxed()))?;
         info!("accepted new member {} at {}", handshake.name, handshake.address);
         self.replace(&Handle::current(), larger);
-        Ok(self.peer(handshake.from).expect("it was just put there"))
+        Ok(self.peer(handshake.from).expect("the peer was just added"))
     }
 
     /// Logs the refusal, and sends it to the dialler.

@@ -178,7 +178,7 @@ impl Transport {
     pub(in crate::shell) async fn close_down(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks());
         tasks.shutdown().await;
-        // A thread may still be saving the folder of a peer.
+        // A thread may still be saving a peer's folder ID.
         let _ = timeout(HANDSHAKE_TIMEOUT, self.identities.lock()).await;
     }
 
@@ -355,7 +355,7 @@ impl Transport {
         }
     }
 
-    /// Reports a failed attempt to connect to the member.
+    /// Posts the events for a failed dial to this member's inbox.
     fn report_dial_failure(&self, peer: NodeId, problem: &HandshakeError) {
         let inbox = &self.shared.inbox;
         let refusal = match problem {

@@ -45,7 +45,7 @@ struct EntryCopier {
 }
 
 impl EntryCopier {
-    /// Returns entries memory of their own while other messages fill most of the buffer.
+    /// Copies an append's entries into their own allocations, while other messages fill most of the buffer.
     fn separate(&mut self, message: &mut PeerMessage, weight: usize) {
         let PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) = message else {
             self.excess = (self.excess + weight).min(16 * MIXED_BYTES);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_that_has_had_its_share_is_read_on_without_new_bytes() {
+    fn a_lane_at_its_read_limit_is_polled_again_without_new_bytes() {
         let folder = tempfile::tempdir().unwrap();
         let shared = crate::shell::tests::shared(folder.path());
         let sent: Vec<_> = (0..16).map(|after| announcement(after, BYTES_PER_TURN / 4)).collect();
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_that_closes_behind_a_large_message_delivers_it_and_then_ends() {
+    fn a_lane_that_closes_after_a_large_message_delivers_it_and_then_ends() {
         for bytes in [BYTES_PER_TURN / 2, BYTES_PER_TURN, 3 * BYTES_PER_TURN + 1, 4 * BYTES_PER_TURN] {
             let folder = tempfile::tempdir().unwrap();
             let shared = crate::shell::tests::shared(folder.path());

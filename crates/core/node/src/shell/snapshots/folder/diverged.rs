@@ -1,7 +1,7 @@
-//! The file of a state that state repair has replaced.
+//! The saved copy of a *diverged* state: its rows differed from the majority's, so a repair has replaced it.
 //!
 //! It is a backup file, so `conclave snapshot restore` reads it. There is at most one, and only an operator removes it.
-//! If the disk has no room for the state, an empty file stands for it, so the status still reports the repair.
+//! If the disk has no room for the state, the file stays empty, so the status still reports the repair.
 
 use std::io::{self, IoSlice};
 

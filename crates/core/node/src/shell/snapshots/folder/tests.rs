@@ -34,13 +34,13 @@ fn request(index: u64, rows: u32) -> SnapshotRequest {
 }
 
 #[test]
-fn the_newest_snapshot_comes_back_and_older_ones_go() {
+fn the_newest_snapshot_is_loaded_and_only_two_are_kept() {
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     for index in [10, 20, 30] {
         snapshots.save(&request(index, 100)).expect("saves");
     }
     let (found, problems) = snapshots.newest().expect("reads");
-    let (found_meta, found_state) = found.expect("there is one");
+    let (found_meta, found_state) = found.expect("a snapshot exists");
     assert_eq!((found_meta, problems.len()), (meta(30), 0));
     assert_eq!(found_state.hash(), state(100).hash());
     assert_eq!(snapshots.names().expect("lists").len(), KEEP);
@@ -91,7 +91,7 @@ fn a_slow_sync_makes_the_next_one_larger() {
         saving.took(Duration::from_millis(milliseconds));
         let before = synced_bytes(&saving);
         while synced_bytes(&saving) == before {
-            assert!(snapshots.save_step(&mut saving).expect("saves"), "there is more");
+            assert!(snapshots.save_step(&mut saving).expect("saves"), "the save is unfinished");
         }
         synced_bytes(&saving) - before
     };
@@ -106,7 +106,7 @@ fn a_slow_sync_makes_the_next_one_larger() {
 fn synced_bytes(saving: &Saving<MemoryFile>) -> u64 {
     match saving.stage {
         Stage::Writing { synced, .. } => synced,
-        Stage::Checking(_) => panic!("all of it is written"),
+        Stage::Checking(_) => panic!("the writing stage has ended"),
     }
 }
 
@@ -115,7 +115,7 @@ fn nothing_is_written_over_a_snapshot_that_is_being_sent() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.save(&request(10, 100)).expect("saves");
-    let sent = snapshots.newest_file().expect("reads").expect("there is one");
+    let sent = snapshots.newest_file().expect("reads").expect("a snapshot exists");
     let whole = snapshots.read(&sent, 0, usize::MAX).expect("reads");
     for index in [20, 30, 40, 50] {
         snapshots.save(&request(index, 200)).expect("saves");
@@ -127,7 +127,7 @@ fn nothing_is_written_over_a_snapshot_that_is_being_sent() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_passed_over_with_its_name() {
+fn a_damaged_snapshot_is_skipped_and_reported_by_name() {
     let mut snapshots = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     snapshots.save(&request(10, 10)).expect("saves");
     snapshots.save(&request(20, 20)).expect("saves");
@@ -142,7 +142,7 @@ fn a_damaged_snapshot_is_passed_over_with_its_name() {
         assert_eq!(found.map(|(meta, _)| meta.last.index), Some(Index(10)), "byte {at}");
         assert!(problems[0].starts_with(&name), "byte {at}: {problems:?}");
         snapshots.storage.write_at(&file, at, &[IoSlice::new(&byte)]).expect("writes");
-        snapshots.storage.rename(&format!("{name}{DAMAGED}"), &name).expect("was moved out of the way");
+        snapshots.storage.rename(&format!("{name}{DAMAGED}"), &name).expect("the file was set aside");
     }
 }
 
@@ -164,7 +164,7 @@ fn found(storage: &MemoryStorage) -> (Option<Index>, usize) {
 }
 
 #[test]
-fn a_read_that_fails_once_costs_nothing() {
+fn a_failed_snapshot_read_is_retried() {
     let storage = two();
     let names = storage.names();
     storage.fail_next(Operation::Read, io::ErrorKind::Other);
@@ -172,7 +172,7 @@ fn a_read_that_fails_once_costs_nothing() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_is_passed_over_and_counts_again_once_it_can() {
+fn a_snapshot_is_skipped_only_while_it_is_unreadable() {
     let storage = two();
     let names = storage.names();
     storage.make_unreadable(&names[1], 100..200);
@@ -180,8 +180,8 @@ fn a_snapshot_that_cannot_be_read_is_passed_over_and_counts_again_once_it_can() 
     let (newest, problems) = snapshots.newest().expect("reads");
     assert_eq!(newest.map(|(meta, _)| meta.last.index), Some(Index(10)));
     assert!(problems[0].starts_with(&names[1]), "{problems:?}");
-    let sent = snapshots.newest_file().expect("reads").expect("there is one");
-    assert_eq!(sent.meta.last.index, Index(10), "nobody gets what cannot be read");
+    let sent = snapshots.newest_file().expect("reads").expect("a snapshot exists");
+    assert_eq!(sent.meta.last.index, Index(10), "an unreadable snapshot is not sent");
     storage.make_unreadable(&names[0], 100..200);
     assert_eq!((found(&storage), storage.names()), ((None, 2), names.clone()));
     storage.make_readable(false);
@@ -189,7 +189,7 @@ fn a_snapshot_that_cannot_be_read_is_passed_over_and_counts_again_once_it_can() 
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_goes_once_a_newer_one_is_kept() {
+fn an_unreadable_snapshot_is_removed_once_a_newer_one_is_saved() {
     let storage = two();
     storage.make_unreadable(&name_of(Index(20)), 100..200);
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
@@ -212,7 +212,7 @@ fn a_snapshot_of_another_version_is_not_taken_for_a_damaged_one() {
 }
 
 #[test]
-fn of_damaged_snapshots_none_goes_before_another_one_is_kept() {
+fn damaged_snapshots_stay_until_a_new_one_is_saved() {
     let storage = two();
     for name in storage.names() {
         storage.edit(&name, |bytes| bytes[100] ^= 1);
@@ -226,28 +226,28 @@ fn of_damaged_snapshots_none_goes_before_another_one_is_kept() {
 }
 
 #[test]
-fn a_state_whose_rows_changed_in_memory_is_no_snapshot() {
+fn a_state_with_memory_corruption_is_not_saved() {
     let storage = two();
     let names = storage.names();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     let mut request = request(30, 10);
     assert!(request.state.damage(TABLE, &3_u32.to_be_bytes(), 7, state::Damage::Decay), "there is such a row");
-    let refused = snapshots.save(&request).expect_err("no start could read it");
+    let refused = snapshots.save(&request).expect_err("the rows do not match the hash");
     assert!(crate::shell::snapshots::file::is_memory_corruption(&refused), "{refused}");
-    assert_eq!(storage.names(), names, "those before it stay");
+    assert_eq!(storage.names(), names, "the earlier snapshots stay");
 }
 
 /// The snapshot that a start loads may be only in the page cache. It must become durable, because the log is purged up
 /// to it.
 #[test]
-fn what_a_start_found_is_there_after_a_loss_of_power_wherever_the_process_before_it_died() {
+fn the_snapshot_loaded_after_any_crash_survives_a_power_loss() {
     // The second time the snapshot is written over an old one.
     for before in [&[10][..], &[10, 20, 30]] {
-        die_while_saving_behind(before);
+        crash_at_each_step_of_a_save(before);
     }
 }
 
-fn die_while_saving_behind(before: &[u64]) {
+fn crash_at_each_step_of_a_save(before: &[u64]) {
     for operations in 0.. {
         let folder = MemoryStorage::default();
         let mut snapshots = Snapshots::open(folder.clone(), specs()).expect("opens");
@@ -280,10 +280,10 @@ fn die_while_saving_behind(before: &[u64]) {
 }
 
 #[test]
-fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
+fn a_received_snapshot_is_saved_only_if_complete() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     sender.save(&request(10, 1000)).expect("saves");
-    let file = sender.newest_file().expect("reads").expect("there is one");
+    let file = sender.newest_file().expect("reads").expect("a snapshot exists");
     for cut in [0, 1] {
         let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
         let mut target = receiver.begin_receiving().expect("creates");
@@ -303,12 +303,12 @@ fn what_a_peer_sends_is_kept_only_if_it_is_whole() {
 
 /// Transfers the newest snapshot until it is complete or refused, and calls `before` for each piece. Returns the
 /// incoming snapshot, the file's length, and the number of pieces.
-fn carry(
+fn transfer(
     sender: &mut Snapshots<MemoryStorage>,
     receiver: &mut Snapshots<MemoryStorage>,
     mut before: impl FnMut(usize, &mut IncomingSnapshot<MemoryFile>, &mut Vec<u8>),
 ) -> (IncomingSnapshot<MemoryFile>, u64, usize) {
-    let file = sender.newest_file().expect("reads").expect("there is one");
+    let file = sender.newest_file().expect("reads").expect("a snapshot exists");
     let mut target = receiver.begin_receiving().expect("creates");
     let mut at = 0;
     let mut pieces = 0;
@@ -333,12 +333,12 @@ fn a_long_block_is_not_read_before_all_of_it_is_there() {
     let storage = MemoryStorage::default();
     let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
     // Any read between these two pieces would end the transfer.
-    let (target, length, _) = carry(&mut sender, &mut receiver, |piece, _, _| match piece {
+    let (target, length, _) = transfer(&mut sender, &mut receiver, |piece, _, _| match piece {
         10 => storage.fail_next(Operation::Read, io::ErrorKind::Other),
         90 => storage.fail_nothing(),
         _ => {}
     });
-    assert_eq!(receiver.finish_receiving(target, length).expect("it is whole").1.hash(), long.state.hash());
+    assert_eq!(receiver.finish_receiving(target, length).expect("the snapshot is intact").1.hash(), long.state.hash());
 }
 
 #[test]
@@ -347,12 +347,12 @@ fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
     sender.save(&request(10, 10_000)).expect("saves");
     for every in [1, 3, 10] {
         let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-        let (target, length, _) = carry(&mut sender, &mut receiver, |number, target, _| {
+        let (target, length, _) = transfer(&mut sender, &mut receiver, |number, target, _| {
             if number % every == 0 {
                 target.pause();
             }
         });
-        let (found, kept) = receiver.finish_receiving(target, length).expect("it is whole");
+        let (found, kept) = receiver.finish_receiving(target, length).expect("the snapshot is intact");
         assert_eq!((found, kept.hash()), (meta(10), state(10_000).hash()));
     }
 }
@@ -361,9 +361,9 @@ fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
 fn a_corrupt_snapshot_is_refused_before_its_transfer_ends() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     sender.save(&request(10, 10_000)).expect("saves");
-    let whole = sender.newest_file().expect("reads").expect("there is one").length.div_ceil(1000);
+    let whole = sender.newest_file().expect("reads").expect("a snapshot exists").length.div_ceil(1000);
     let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    let (target, length, pieces) = carry(&mut sender, &mut receiver, |number, _, piece| {
+    let (target, length, pieces) = transfer(&mut sender, &mut receiver, |number, _, piece| {
         if number == 2 {
             piece[500] ^= 1;
         }
@@ -375,30 +375,30 @@ fn a_corrupt_snapshot_is_refused_before_its_transfer_ends() {
 }
 
 #[test]
-fn what_a_peer_sends_is_not_kept_if_the_disk_lost_a_part_of_it() {
+fn a_received_snapshot_is_refused_after_a_lost_write() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     sender.save(&request(10, 10_000)).expect("saves");
     let storage = MemoryStorage::default();
     let mut receiver = Snapshots::open(storage.clone(), specs()).expect("opens");
     storage.misdirect_next(MisdirectedWrite { suffix: UNFINISHED, from: 5000, lands: None, late: false, seed: 2 });
-    let (target, length, _) = carry(&mut sender, &mut receiver, |_, _, _| {});
+    let (target, length, _) = transfer(&mut sender, &mut receiver, |_, _, _| {});
     let kept = receiver.finish_receiving(target, length).map(|(meta, _)| meta);
-    assert!(!storage.corrupted_files().is_empty(), "a write went astray");
+    assert!(!storage.corrupted_files().is_empty(), "the disk has lost a write");
     assert!(kept.is_err(), "the disk does not hold what was received");
     assert!(receiver.newest().expect("reads").0.is_none());
 }
 
 #[test]
-fn what_a_peer_sends_is_not_kept_once_a_sync_of_it_has_failed() {
+fn a_received_snapshot_is_refused_after_a_failed_sync() {
     let mut sender = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
     sender.save(&request(10, 10_000)).expect("saves");
     let mut receiver = Snapshots::open(MemoryStorage::default(), specs()).expect("opens");
-    let (mut target, length, pieces) = carry(&mut sender, &mut receiver, |number, target, _| {
+    let (mut target, length, pieces) = transfer(&mut sender, &mut receiver, |number, target, _| {
         if number == 5 {
             target.refuse(io::ErrorKind::Other.into());
         }
     });
-    assert_eq!(pieces, 6, "the rest did not come");
+    assert_eq!(pieces, 6, "the transfer ends early");
     target.pause();
     assert!(receiver.finish_receiving(target, length).is_err());
     assert!(receiver.newest().expect("reads").0.is_none());
@@ -406,11 +406,11 @@ fn what_a_peer_sends_is_not_kept_once_a_sync_of_it_has_failed() {
 
 /// Bytes of all files.
 fn used(storage: &MemoryStorage) -> u64 {
-    storage.names().iter().map(|name| storage.content(name).expect("it is there").len() as u64).sum()
+    storage.names().iter().map(|name| storage.content(name).expect("the file exists").len() as u64).sum()
 }
 
 #[test]
-fn a_snapshot_that_finds_no_room_takes_none_and_leaves_those_before_it() {
+fn a_snapshot_that_does_not_fit_leaves_the_folder_unchanged() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.save(&request(10, 1000)).expect("saves");
@@ -423,7 +423,7 @@ fn a_snapshot_that_finds_no_room_takes_none_and_leaves_those_before_it() {
 }
 
 #[test]
-fn the_older_snapshot_makes_room_if_it_must_and_the_newer_one_is_whole() {
+fn on_a_full_disk_the_older_snapshot_is_removed_only_if_the_newer_is_intact() {
     for damaged in [false, true] {
         let storage = MemoryStorage::default();
         let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
@@ -463,7 +463,7 @@ fn a_snapshot_that_is_received_on_a_full_disk_frees_the_room_of_all_others() {
     let mut receiving = snapshots.begin_receiving().expect("begins");
     snapshots.receive(&mut receiving, &file).expect("writes");
     receiving.alone = true;
-    snapshots.finish_receiving(receiving, file.len() as u64).expect("it is whole");
+    snapshots.finish_receiving(receiving, file.len() as u64).expect("the snapshot is intact");
     assert_eq!(storage.names(), [name_of(Index(40))]);
 }
 
@@ -472,15 +472,15 @@ fn the_first_diverged_state_outlives_later_snapshots_and_a_restart() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.keep_diverged(&request(15, 7)).expect("saves");
-    snapshots.keep_diverged(&request(16, 8)).expect_err("there is one");
+    snapshots.keep_diverged(&request(16, 8)).expect_err("the file holds an earlier state");
     snapshots.save(&SnapshotRequest { alone: true, ..request(10, 3) }).expect("saves");
     let mut snapshots = Snapshots::open(storage.crash(1), specs()).expect("opens");
     assert_eq!(snapshots.newest().expect("reads").0.map(|(meta, _)| meta), Some(meta(10)));
-    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(7).hash());
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("the file is intact").1.hash(), state(7).hash());
 }
 
 #[test]
-fn an_empty_file_stands_for_a_diverged_state_without_room_until_one_is_kept() {
+fn a_diverged_state_that_does_not_fit_leaves_an_empty_file_for_the_next_one() {
     let storage = MemoryStorage::default();
     let mut snapshots = Snapshots::open(storage.clone(), specs()).expect("opens");
     snapshots.keep_diverged(&SnapshotRequest { alone: true, ..request(15, 7) }).expect_err("has no room");
@@ -491,7 +491,7 @@ fn an_empty_file_stands_for_a_diverged_state_without_room_until_one_is_kept() {
     snapshots.keep_diverged(&request(15, 7)).expect_err("is full");
     assert_eq!(storage.names(), [DIVERGED_FILE]);
     snapshots.keep_diverged(&request(16, 8)).expect("saves");
-    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("is whole").1.hash(), state(8).hash());
+    assert_eq!(snapshots.read_whole(DIVERGED_FILE).expect("the file is intact").1.hash(), state(8).hash());
 }
 
 #[test]

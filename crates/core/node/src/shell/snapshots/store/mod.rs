@@ -32,6 +32,7 @@ mod recheck;
 mod tests;
 
 pub(in crate::shell) const PIECE_BYTES: usize = 256 * 1024;
+/// The byte by which the receiver confirms that it has saved the snapshot.
 pub(in crate::shell) const KEPT: u8 = 1;
 /// Timeout for sending or receiving one piece.
 pub(in crate::shell) const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,7 +93,7 @@ impl Store {
         }
     }
 
-    /// Sets a diverged state aside. The snapshot that replaces it waits for the folder meanwhile.
+    /// Sets a diverged state aside. The snapshot that replaces it waits for the folder's lock meanwhile.
     pub(in crate::shell) async fn keep_diverged(self, request: SnapshotRequest) {
         if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&request)).await {
             warn!("cannot keep the diverged state: {problem}");
@@ -300,7 +301,7 @@ async fn next_piece(stream: &mut MaybeTls, mut piece: Vec<u8>, left: u64) -> io:
 }
 
 fn locked<T>(file: &Mutex<T>) -> MutexGuard<'_, T> {
-    file.lock().expect("no holder of what is received panics")
+    file.lock().expect("no holder of the incoming snapshot panics")
 }
 
 pub(in crate::shell) async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -14,12 +14,12 @@ fn store(data: &Path) -> Store {
 }
 
 #[test]
-fn on_a_full_disk_what_came_of_an_interrupted_transfer_makes_room_for_a_snapshot() {
+fn on_a_full_disk_a_save_removes_the_file_of_an_interrupted_transfer() {
     let folder = tempfile::tempdir().expect("there is room");
     let store = store(folder.path());
     let beginning = store.with_snapshots(Snapshots::begin_receiving).expect("creates");
     let partial = PartialSnapshot::new(10, 1, Arc::new(Mutex::new(beginning)));
-    *store.received.try_lock().expect("nobody receives") = Some(partial);
+    *store.received.try_lock().expect("no transfer runs") = Some(partial);
     let is_there = || folder.path().join("snapshots/received.unfinished").exists();
     let save = |index, alone| {
         let meta =
@@ -28,9 +28,9 @@ fn on_a_full_disk_what_came_of_an_interrupted_transfer_makes_room_for_a_snapshot
     };
     save(1, false);
     assert!(is_there(), "there is room for both");
-    let receiving = store.received.try_lock().expect("nobody receives");
+    let receiving = store.received.try_lock().expect("no transfer runs");
     save(2, true);
-    assert!(is_there(), "it goes on");
+    assert!(is_there(), "a running transfer keeps its file");
     drop(receiving);
     save(3, true);
     assert!(!is_there());
