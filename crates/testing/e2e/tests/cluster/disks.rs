@@ -94,7 +94,7 @@ async fn damage_at_rest_is_found_while_the_member_runs_and_outlived() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_transfer_resumes_where_its_connection_broke() {
+async fn a_snapshot_goes_on_where_its_connection_broke() {
     const CUT_AFTER: u64 = 3_000_000;
     let settings = ["limits.snapshot_log_bytes=1MiB", "limits.transfer_bytes_per_second=4MiB"];
     let mut ensemble = Ensemble::start_with(1, &settings).unwrap();
