@@ -1,7 +1,7 @@
 //! The state against a naive model that remembers every version of everything, driven by random transactions.
 
-#[cfg(debug_assertions)]
 mod branch;
+#[cfg(debug_assertions)]
 mod damage;
 mod decisions;
 mod decoding;

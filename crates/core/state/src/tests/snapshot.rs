@@ -5,8 +5,10 @@ use proptest::sample::Index;
 
 use bytes::Bytes;
 
+#[cfg(debug_assertions)]
+use crate::Damage;
 use crate::snapshot::{Check, Corrupt, HEADER_BYTES, MAX_BLOCK_BYTES, Restore, block_bytes};
-use crate::{Damage, History, LeaseId, State, TableId, TableSpec};
+use crate::{History, LeaseId, State, TableId, TableSpec};
 
 use super::model::{Model, assert_same};
 use super::script::{EVENTS, KEPT, SPECS, bounds, run, transactions};
@@ -166,6 +168,7 @@ fn checked<B: AsRef<[u8]>>(blocks: &[B]) -> Result<(), Corrupt> {
     check.finish()
 }
 
+#[cfg(debug_assertions)]
 #[test]
 fn a_check_demands_of_the_rows_what_a_restore_demands() {
     let mut state = large();
