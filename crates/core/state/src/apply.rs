@@ -31,7 +31,7 @@ impl State {
         let mut revision = self.revision() + u64::from(delta.claims_revision());
         let mut compacted = self.shared_compaction_point();
         let mut own_points = [0; TableId::GROUPS];
-        let mut has_placed = false;
+        let mut has_imported = false;
         for (index, edit) in delta.edits().enumerate() {
             match edit? {
                 Edit::Put { table, .. }
@@ -48,9 +48,9 @@ impl State {
                 {
                     return Err(Malformed::Unclaimed);
                 }
-                // Only a placed row can have been attached before this edit without a revision.
+                // Only an imported row can have been attached before this edit without a revision.
                 Edit::Revoke { lease } | Edit::DeleteAttached { lease, .. }
-                    if !delta.claims_revision() && (has_placed || self.has_versioned_rows(lease)) =>
+                    if !delta.claims_revision() && (has_imported || self.has_versioned_rows(lease)) =>
                 {
                     return Err(Malformed::Unclaimed);
                 }
@@ -72,8 +72,8 @@ impl State {
                     own_points[table.group()] = requested;
                 }
                 Edit::Place { table, key, value, numbers } => {
-                    self.placeable(table, key, value, numbers, revision)?;
-                    has_placed = true;
+                    self.validate_import(table, key, value, numbers, revision)?;
+                    has_imported = true;
                 }
                 Edit::Advance { revision: requested } => {
                     if !delta.claims_revision() || index > 0 || requested <= revision || requested > LAST_ADVANCE {
@@ -110,8 +110,8 @@ impl Applying {
         Ok(Applying { edits: delta.edits().mark(), bulk: None, pending: Pending::default(), time_milliseconds })
     }
 
-    /// Applies edits and bulk deletions that cost about `most` short rows. Returns the unused budget once the delta is
-    /// complete, and `None` before.
+    /// Applies edits and bulk deletions that cost about `most`, in the unit of `bulk_delete`. Returns the unused budget
+    /// once the delta is complete, and `None` before.
     #[inline]
     pub(crate) fn go_on(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let left = self.edit(state, delta, most)?;
@@ -134,7 +134,7 @@ impl Applying {
         }
         self.edits = edits.mark();
         let catalog = state.catalog();
-        self.pending.gather(|table| catalog.history(table));
+        self.pending.pack_full_parts(|table| catalog.history(table));
         None
     }
 
@@ -181,7 +181,7 @@ impl State {
             }
             Edit::Compact { revision } => self.edit_compact(revision),
             Edit::CompactTables { table, revision } => self.edit_compact_tables(table, revision),
-            Edit::Place { table, key, value, numbers } => self.edit_place(table, key, value, numbers),
+            Edit::Place { table, key, value, numbers } => self.edit_import(table, key, value, numbers),
             Edit::Withdraw { table, key } => self.edit_withdraw(table, key),
             Edit::Advance { revision } => self.edit_advance(revision),
         }

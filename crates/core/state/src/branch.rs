@@ -26,7 +26,7 @@ pub struct Branch {
 
 /// The tables and leases that a delta names.
 #[derive(Default)]
-struct Named {
+struct Affected {
     tables: BTreeSet<TableId>,
     leases: BTreeSet<LeaseId>,
 }
@@ -67,18 +67,18 @@ impl Branch {
     /// # Panics
     /// If the delta is not completely applied to the copy.
     pub fn merge(self, state: &mut State) -> Result<(), Box<State>> {
-        assert!(self.is_whole, "a branch is merged only once it is whole");
+        assert!(self.is_whole, "a branch is merged only after its whole delta is applied");
         let Branch { delta, base, mut copy, applying, .. } = self;
-        let delta = Delta::decode(&delta).expect("it was decoded once before");
-        let named = Named::by(&delta, &base, state);
+        let delta = Delta::decode(&delta).expect("the delta was decoded before");
+        let affected = Affected::by(&delta, &base, state);
         let owner = |state: &State, lease| state.lease(lease).map(|lease| lease.owner);
         let fits = state.check_delta(&delta).is_ok()
-            && named.tables.iter().all(|&table| base.has_same_table(state, table))
-            && named.leases.iter().all(|&lease| owner(&base, lease) == owner(state, lease));
+            && affected.tables.iter().all(|&table| base.has_same_table(state, table))
+            && affected.leases.iter().all(|&lease| owner(&base, lease) == owner(state, lease));
         if !fits {
             return Err(Box::new(copy));
         }
-        state.take_tables(&base, &mut copy, &named.tables, &named.leases);
+        state.take_tables(&base, &mut copy, &affected.tables, &affected.leases);
         for edit in delta.edits().map_while(Result::ok).filter(|edit| table_of(edit).is_none()) {
             // Only the edit itself is repeated. The rows that it deletes are gone from the tables already.
             state.edit(&mut Pending::default(), edit);
@@ -87,31 +87,31 @@ impl Branch {
         Ok(())
     }
 
-    /// The copy, for a caller that gives up. Its memory takes long to free.
+    /// Cancels the branch and returns its copy, whose memory takes long to free.
     pub fn abandon(self) -> State {
         self.copy
     }
 }
 
-impl Named {
+impl Affected {
     /// Collects the tables and leases of a delta. Deleting a lease's rows affects each table that holds such rows in
     /// either state.
-    fn by(delta: &Delta<'_>, base: &State, state: &State) -> Named {
-        let mut named = Named::default();
+    fn by(delta: &Delta<'_>, base: &State, state: &State) -> Affected {
+        let mut affected = Affected::default();
         for edit in delta.edits().map_while(Result::ok) {
-            named.tables.extend(table_of(&edit));
+            affected.tables.extend(table_of(&edit));
             match edit {
                 Edit::Revoke { lease } | Edit::DeleteAttached { lease, .. } => {
-                    named
+                    affected
                         .tables
                         .extend(base.lease_store().tables_of(lease).chain(state.lease_store().tables_of(lease)));
-                    named.leases.insert(lease);
+                    affected.leases.insert(lease);
                 }
-                Edit::Grant { lease, .. } | Edit::Checkpoint { lease, .. } => drop(named.leases.insert(lease)),
+                Edit::Grant { lease, .. } | Edit::Checkpoint { lease, .. } => drop(affected.leases.insert(lease)),
                 _ => {}
             }
         }
-        named
+        affected
     }
 }
 

@@ -12,7 +12,7 @@
 //!
 //! ```text
 //! byte      format version: 1 lacks bulk deletions; 2 and 3 have the same layout (see `formats`);
-//!           4 has placed rows; 5 compacts one protocol; 6 has the layout of 5
+//!           4 has imported rows; 5 compacts one protocol; 6 has the layout of 5
 //! byte      flags: bit 0, the transaction claimed a revision
 //! u32       number of edits, little-endian
 //! integer   the revision on which the delta was prepared
@@ -28,7 +28,7 @@
 //!             8 delete many      table, key of the first row, number of consecutive rows
 //!             9 delete attached  lease, number of its rows, from the first
 //!            10 place            table, lease, created, modified, version, key, value: an imported row
-//!            11 withdraw         table, key: deletes a row as if it had never been placed
+//!            11 withdraw         table, key: deletes a row as if it had never been imported
 //!            12 advance          the transaction's revision; only valid as the first edit
 //!            13 compact tables   table, revision: the protocol of this table
 //! ```
@@ -82,8 +82,8 @@ const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
 const COMPACT_TABLES: u8 = 13;
 
-/// The version of deltas with placed (imported) rows. Imports start only once all members support this version.
-const PLACING_VERSION: u8 = 4;
+/// The version of deltas with imported rows. Imports start only once all members support this version.
+const IMPORT_VERSION: u8 = 4;
 
 /// The version of deltas that compact one protocol: see [`crate::Formats::Fourth`].
 const COMPACT_TABLES_VERSION: u8 = 5;
@@ -454,10 +454,10 @@ impl DeltaBuilder {
     }
 
     fn begin_edit(&mut self, kind: u8) -> &mut Vec<u8> {
-        assert!(!self.bytes.is_empty(), "an edit follows the head");
+        assert!(!self.bytes.is_empty(), "an edit follows the header");
         self.edits = self.edits.checked_add(1).expect("fewer edits than a transaction has bytes");
         if kind >= PLACE {
-            let needed = if kind == COMPACT_TABLES { COMPACT_TABLES_VERSION } else { PLACING_VERSION };
+            let needed = if kind == COMPACT_TABLES { COMPACT_TABLES_VERSION } else { IMPORT_VERSION };
             self.bytes[VERSION_AT] = self.bytes[VERSION_AT].max(needed);
         }
         self.bytes.push(kind);

@@ -34,7 +34,7 @@ pub use self::packed::ChangeRef;
 pub(crate) use self::packed::LONG_KEY_BYTES;
 use self::packed::{Packed, Unpacking};
 pub(crate) use self::pending::Pending;
-use self::pending::Portion;
+use self::pending::ProtocolChanges;
 use self::sealed::SealedPage;
 use crate::key::Key;
 use crate::row::Row;
@@ -204,7 +204,7 @@ struct Progress {
 /// The entries of all retained revisions that changed a row. A clone copies two pointers.
 #[derive(Clone)]
 pub(crate) struct Feed {
-    /// The first number that the protocol's tables can have.
+    /// The lowest table ID of the protocol, which identifies the feed.
     table: TableId,
     entries: FeedEntries,
     /// The revision that was pushed last.
@@ -253,8 +253,8 @@ impl Feed {
     }
 
     /// Adds a revision, newer than all before.
-    pub(crate) fn push(&mut self, revision: u64, time_milliseconds: u64, portion: Portion) {
-        let Portion { parts, rest: changes, weight, .. } = portion;
+    pub(crate) fn push(&mut self, revision: u64, time_milliseconds: u64, portion: ProtocolChanges) {
+        let ProtocolChanges { parts, rest: changes, weight, .. } = portion;
         self.weight += weight;
         // A transaction may have compacted its own revision, before that was in the feed.
         if revision > self.compacted {

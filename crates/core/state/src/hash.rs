@@ -74,8 +74,8 @@ impl RunningHash {
         self.0 = self.0.wrapping_add(after.0.wrapping_sub(before.0));
     }
 
-    /// The sum with the points of the protocols that are compacted beyond the shared point. Without any, it is the same
-    /// as in releases that have only the shared point.
+    /// The sum with the compaction points of the protocols that are compacted beyond the shared point. Without any, it
+    /// is the same as in releases that have only the shared point.
     pub(crate) fn with_points(self, points: impl Iterator<Item = (TableId, u64)>) -> RunningHash {
         let contributions = points.map(|(table, point)| KeyHash::new(POINTS, &[table.0]).with(&point.to_le_bytes()));
         RunningHash(contributions.fold(self.0, u128::wrapping_add))

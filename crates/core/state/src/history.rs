@@ -1,10 +1,10 @@
 //! The history of one table: superseded row versions, for reads at old revisions.
 //!
-//! A version is *filed* (stored) under its key and the revision that wrote it. A deletion is filed at once, as a
+//! A version is stored under its key and the revision that wrote it. A deletion is stored at once, as a
 //! tombstone (`None`). Live rows stay in the table. A read at revision `r` takes the live row if it was written at or
-//! before `r`. Otherwise it takes the newest filed version at or before `r`.
+//! before `r`. Otherwise it takes the newest stored version at or before `r`.
 //!
-//! Filed keys sort by (key, revision). They consist of the key with each `00` written as `00 ff`, then `00 00`, then
+//! Stored keys sort by (key, revision). They consist of the key with each `00` written as `00 ff`, then `00 00`, then
 //! the revision in eight big-endian bytes. This preserves common prefixes, which the tree stores once.
 //!
 //! After a compaction, the feed names the versions to remove.
@@ -36,75 +36,75 @@ pub enum HistoryError {
 /// Superseded versions of one table's rows. Clone is a pointer.
 #[derive(Clone, Default)]
 pub(crate) struct OldVersions {
-    filed: Tree<Option<Row>>,
+    stored: Tree<Option<Row>>,
     /// The newest revision at which a key was deleted.
     last_deletion: u64,
     /// Compacted versions from before an import. Reads ignore them, and they wait to be reclaimed.
-    set_aside: Tree<Option<Row>>,
-    /// The revision up to which versions were set aside.
-    set_aside_until: u64,
-    /// The compaction point at which rows were last placed or withdrawn. The rows that were current up to there are
-    /// unknown.
+    hidden: Tree<Option<Row>>,
+    /// The revision up to which versions were hidden.
+    hidden_until: u64,
+    /// The compaction point at which rows were last written or removed by an import. The rows that were current up to
+    /// there are unknown.
     pub(crate) replaced_at: u64,
 }
 
 impl OldVersions {
-    /// Files the row that a put at `revision` replaced. A row of the same revision is skipped, since no read can see
+    /// Stores the row that a put at `revision` replaced. A row of the same revision is skipped, since no read can see
     /// it.
     pub(crate) fn superseded_by_put(&mut self, key: &[u8], before: Option<&Row>, revision: u64) {
         match before {
             Some(before) if before.modified() < revision => {
-                self.file(key, before.modified(), Some(before.clone()));
+                self.store(key, before.modified(), Some(before.clone()));
             }
             Some(_) => {}
             // If this revision deleted the key earlier, the put cancels that tombstone.
             None if self.last_deletion == revision => {
-                self.filed.remove(&filed_key(key, revision));
+                self.stored.remove(&version_key(key, revision));
             }
             None => {}
         }
     }
 
-    /// Files the row that was deleted at `revision`, and a tombstone.
+    /// Stores the row that was deleted at `revision`, and a tombstone.
     pub(crate) fn superseded_by_delete(&mut self, key: &[u8], before: &Row, revision: u64) {
-        let mut filed = filed_key(key, before.modified());
+        let mut stored = version_key(key, before.modified());
         if before.modified() < revision {
-            self.filed.insert(&filed, Some(before.clone()));
+            self.stored.insert(&stored, Some(before.clone()));
         }
-        let at = filed.len() - REVISION_BYTES;
-        filed[at..].copy_from_slice(&revision.to_be_bytes());
-        self.filed.insert(&filed, None);
+        let at = stored.len() - REVISION_BYTES;
+        stored[at..].copy_from_slice(&revision.to_be_bytes());
+        self.stored.insert(&stored, None);
         self.last_deletion = revision;
     }
 
-    fn file(&mut self, key: &[u8], revision: u64, version: Option<Row>) {
-        self.filed.insert(&filed_key(key, revision), version);
+    fn store(&mut self, key: &[u8], revision: u64, version: Option<Row>) {
+        self.stored.insert(&version_key(key, revision), version);
     }
 
-    /// Hides all versions, which must be compacted up to `revision`. Placed rows have revisions of another history, so
-    /// a read would take these versions for theirs.
-    pub(crate) fn set_aside(&mut self, revision: u64) {
+    /// Hides all versions, which must be compacted up to `revision`. Imported rows have revisions of another history,
+    /// so a read would take these versions for theirs.
+    pub(crate) fn hide_all(&mut self, revision: u64) {
         self.replaced_at = revision;
-        if !self.filed.is_empty() {
-            self.set_aside = std::mem::take(&mut self.filed);
-            self.set_aside_until = revision;
+        if !self.stored.is_empty() {
+            self.hidden = std::mem::take(&mut self.stored);
+            self.hidden_until = revision;
         }
     }
 
     /// Removes the version that the change at `revision` superseded, and its tombstone. That revision must be
     /// compacted.
     pub(crate) fn forget(&mut self, key: &[u8], before: Option<&Row>, deleted: bool, revision: u64) {
-        let filed = if revision <= self.set_aside_until { &mut self.set_aside } else { &mut self.filed };
+        let stored = if revision <= self.hidden_until { &mut self.hidden } else { &mut self.stored };
         if let Some(before) = before
             && before.modified() < revision
         {
-            filed.remove(&filed_key(key, before.modified()));
+            stored.remove(&version_key(key, before.modified()));
         }
         if deleted {
-            let tombstone = filed_key(key, revision);
+            let tombstone = version_key(key, revision);
             // If the same revision put the key again, this entry is a row version and must stay.
-            if matches!(filed.get(&tombstone), Some(None)) {
-                filed.remove(&tombstone);
+            if matches!(stored.get(&tombstone), Some(None)) {
+                stored.remove(&tombstone);
             }
         }
     }
@@ -113,59 +113,59 @@ impl OldVersions {
     /// one.
     pub(crate) fn restore(&mut self, key: &[u8], revision: u64, version: Restored) {
         match version {
-            Restored::Version(row) => self.file(key, revision, Some(row)),
-            Restored::Tombstone => self.file(key, revision, None),
+            Restored::Version(row) => self.store(key, revision, Some(row)),
+            Restored::Tombstone => self.store(key, revision, None),
             Restored::Nothing => {
-                self.filed.remove(&filed_key(key, revision));
+                self.stored.remove(&version_key(key, revision));
             }
         }
     }
 
     /// Whether both histories are known to hold the same versions.
     pub(crate) fn is_unchanged(&self, other: &OldVersions) -> bool {
-        self.filed.is_unchanged(&other.filed)
+        self.stored.is_unchanged(&other.stored)
     }
 
-    /// The filed version that was current at `revision`. Ignores the live row.
+    /// The stored version that was current at `revision`. Ignores the live row.
     pub(crate) fn at(&self, key: &[u8], revision: u64) -> Option<&Row> {
-        let first = filed_key(key, 0);
-        let last = filed_key(key, revision);
-        let (_, version) = self.filed.range(Bound::Included(&first), Bound::Included(&last)).next_back()?;
+        let first = version_key(key, 0);
+        let last = version_key(key, revision);
+        let (_, version) = self.stored.range(Bound::Included(&first), Bound::Included(&last)).next_back()?;
         version.as_ref()
     }
 
     /// Like [`OldVersions::at`], but also returns the version's revision. A deletion has no row.
     pub(crate) fn version_at(&self, key: &[u8], revision: u64) -> Option<(u64, Option<&Row>)> {
-        let first = filed_key(key, 0);
-        let last = filed_key(key, revision);
-        let mut versions = self.filed.range(Bound::Included(&first), Bound::Included(&last));
-        let (filed, version) = versions.next_back()?;
-        Some((u64::from_be_bytes(*filed.last_chunk()?), version.as_ref()))
+        let first = version_key(key, 0);
+        let last = version_key(key, revision);
+        let mut versions = self.stored.range(Bound::Included(&first), Bound::Included(&last));
+        let (stored, version) = versions.next_back()?;
+        Some((u64::from_be_bytes(*stored.last_chunk()?), version.as_ref()))
     }
 
-    /// The first key from `from` on that has a filed version.
+    /// The first key from `from` on that has a stored version.
     pub(crate) fn first_key(&self, from: &[u8]) -> Option<Vec<u8>> {
         OldVersionKeys::new(self, Bound::Included(from), Bound::Unbounded).next
     }
 
-    /// The number of filed versions of the keys between two bounds.
+    /// The number of stored versions of the keys between two bounds.
     pub(crate) fn count(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
-        let (from, to) = filed_bounds(from, to);
-        self.filed.count(as_slice(&from), as_slice(&to))
+        let (from, to) = version_bounds(from, to);
+        self.stored.count(as_slice(&from), as_slice(&to))
     }
 
-    /// How many versions are filed.
+    /// How many versions are stored.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.filed.len() + self.set_aside.len()
+        self.stored.len() + self.hidden.len()
     }
 
-    /// All filed versions, in order.
+    /// All stored versions, in order.
     #[cfg(test)]
     pub(crate) fn dump(&self) -> Vec<(Vec<u8>, Option<Row>)> {
-        let mut filed = self.filed.iter();
+        let mut stored = self.stored.iter();
         let mut dump = Vec::new();
-        while let Some((key, version)) = filed.next() {
+        while let Some((key, version)) = stored.next() {
             dump.push((key.to_vec(), version.clone()));
         }
         dump
@@ -178,11 +178,11 @@ pub(crate) enum Restored {
     Version(Row),
     /// The key was deleted.
     Tombstone,
-    /// Nothing to file: the version is live, or the deletion is compacted.
+    /// Nothing to store: the version is live, or the deletion is compacted.
     Nothing,
 }
 
-/// The row of `key` that was current at `revision`, in a table that keeps its past.
+/// The row of `key` that was current at `revision`, in a table that keeps history.
 pub(crate) fn row_at<'a>(table: &'a Table, key: &[u8], revision: u64) -> Option<&'a Row> {
     match table.rows.get(key) {
         Some(row) if row.modified() <= revision => Some(row),
@@ -192,7 +192,7 @@ pub(crate) fn row_at<'a>(table: &'a Table, key: &[u8], revision: u64) -> Option<
 
 /// Rows as they were at one revision, in order of their keys. A lending cursor: a key lives until the next call.
 ///
-/// It walks the live rows and the filed versions side by side, and steps over a key's filed versions at once.
+/// It walks the live rows and the stored versions side by side, and steps over a key's stored versions at once.
 pub struct RangeAt<'a> {
     revision: u64,
     live: Peeked<'a, Row>,
@@ -206,10 +206,10 @@ struct Peeked<'a, V> {
     next: Option<(Vec<u8>, &'a V)>,
 }
 
-/// Walks the distinct keys that have filed versions.
+/// Walks the distinct keys that have stored versions.
 struct OldVersionKeys<'a> {
     past: &'a OldVersions,
-    filed: Range<'a, Option<Row>>,
+    stored: Range<'a, Option<Row>>,
     next: Option<Vec<u8>>,
 }
 
@@ -239,8 +239,8 @@ impl<'a> RangeAt<'a> {
                 found = Some(row).filter(|row| row.modified() <= self.revision);
             }
             if order.is_ge() {
-                let past = self.past.as_mut().expect("a filed key was compared");
-                let key = past.advance().expect("a filed key was compared");
+                let past = self.past.as_mut().expect("a stored key was compared");
+                let key = past.advance().expect("a stored key was compared");
                 found = found.or_else(|| past.past.at(&key, self.revision));
                 self.key = key;
             }
@@ -261,33 +261,33 @@ impl<'a, V: Value> Peeked<'a, V> {
 
 impl<'a> OldVersionKeys<'a> {
     fn new(past: &'a OldVersions, from: Bound<&[u8]>, to: Bound<&[u8]>) -> OldVersionKeys<'a> {
-        let (from, to) = filed_bounds(from, to);
+        let (from, to) = version_bounds(from, to);
         let from = as_slice(&from);
         let to = as_slice(&to);
-        let mut filed = past.filed.range(from, to);
-        let next = filed.next().map(|(filed, _)| key_of_filed(filed));
-        OldVersionKeys { past, filed, next }
+        let mut stored = past.stored.range(from, to);
+        let next = stored.next().map(|(stored, _)| decode_key(stored));
+        OldVersionKeys { past, stored, next }
     }
 
     /// Returns the peeked key, and skips its versions to peek at the next key.
     fn advance(&mut self) -> Option<Vec<u8>> {
         let key = self.next.take()?;
-        self.filed.seek(&filed_key(&key, u64::MAX));
-        self.next = self.filed.next().map(|(filed, _)| key_of_filed(filed));
+        self.stored.seek(&version_key(&key, u64::MAX));
+        self.next = self.stored.next().map(|(stored, _)| decode_key(stored));
         Some(key)
     }
 }
 
 /// Bounds that enclose all versions of the keys between two bounds.
-fn filed_bounds(from: Bound<&[u8]>, to: Bound<&[u8]>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
+fn version_bounds(from: Bound<&[u8]>, to: Bound<&[u8]>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
     let from = match from {
-        Bound::Included(key) => Bound::Included(filed_key(key, 0)),
-        Bound::Excluded(key) => Bound::Excluded(filed_key(key, u64::MAX)),
+        Bound::Included(key) => Bound::Included(version_key(key, 0)),
+        Bound::Excluded(key) => Bound::Excluded(version_key(key, u64::MAX)),
         Bound::Unbounded => Bound::Unbounded,
     };
     let to = match to {
-        Bound::Included(key) => Bound::Included(filed_key(key, u64::MAX)),
-        Bound::Excluded(key) => Bound::Excluded(filed_key(key, 0)),
+        Bound::Included(key) => Bound::Included(version_key(key, u64::MAX)),
+        Bound::Excluded(key) => Bound::Excluded(version_key(key, 0)),
         Bound::Unbounded => Bound::Unbounded,
     };
     (from, to)
@@ -297,36 +297,36 @@ fn as_slice(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
     bound.as_ref().map(Vec::as_slice)
 }
 
-/// The length of the revision at the end of a filed key.
+/// The length of the revision at the end of a stored key.
 const REVISION_BYTES: usize = 8;
 
 /// (key, revision) in bytes that sort as the pair does.
-fn filed_key(key: &[u8], revision: u64) -> Vec<u8> {
-    let mut filed = Vec::with_capacity(key.len() + 10);
+fn version_key(key: &[u8], revision: u64) -> Vec<u8> {
+    let mut stored = Vec::with_capacity(key.len() + 10);
     if key.contains(&0) {
         for &byte in key {
-            filed.push(byte);
+            stored.push(byte);
             if byte == 0 {
-                filed.push(0xff);
+                stored.push(0xff);
             }
         }
     } else {
-        filed.extend_from_slice(key);
+        stored.extend_from_slice(key);
     }
-    filed.extend_from_slice(&[0, 0]);
-    filed.extend_from_slice(&revision.to_be_bytes());
-    filed
+    stored.extend_from_slice(&[0, 0]);
+    stored.extend_from_slice(&revision.to_be_bytes());
+    stored
 }
 
-fn key_of_filed(filed: &[u8]) -> Vec<u8> {
-    let escaped = &filed[..filed.len() - 10];
+fn decode_key(stored: &[u8]) -> Vec<u8> {
+    let escaped = &stored[..stored.len() - 10];
     let mut key = Vec::with_capacity(escaped.len());
     let mut bytes = escaped.iter();
     while let Some(&byte) = bytes.next() {
         key.push(byte);
         if byte == 0 {
             let mark = bytes.next();
-            assert_eq!(mark, Some(&0xff), "a zero inside a filed key is followed by its mark");
+            assert_eq!(mark, Some(&0xff), "a zero inside a stored key is followed by its mark");
         }
     }
     key

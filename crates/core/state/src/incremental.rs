@@ -74,7 +74,7 @@ impl IncrementalApply {
     /// # Panics
     /// If a delta is not completely applied.
     pub fn finish(self) -> State {
-        assert!(self.deltas.is_empty(), "a state is shown only once it is whole");
+        assert!(self.deltas.is_empty(), "a state is published only after all deltas are applied");
         self.state
     }
 }

@@ -33,8 +33,8 @@ impl Retained<'_> {
         self.feeds.iter().map(Feed::weight).sum()
     }
 
-    /// The changes of the compaction point itself, beside [`Retained::bytes`]. They stay, because a watch may start
-    /// there.
+    /// The bytes of the changes at the compaction point, which [`Retained::bytes`] excludes. These changes stay,
+    /// because a watch may start there.
     pub fn bytes_at_point(&self) -> u64 {
         self.feeds.iter().map(Feed::weight_at_point).sum()
     }
@@ -90,7 +90,7 @@ impl State {
         self.formats() >= Formats::Fourth || self.own_points().next().is_some()
     }
 
-    /// The histories that can be compacted apart: one for each protocol, or one for all.
+    /// The histories that can be compacted independently: one for each protocol, or one for all.
     pub fn histories(&self) -> impl Iterator<Item = Retained<'_>> {
         let together = if self.has_separate_histories() { 1 } else { usize::MAX };
         self.feeds().chunks(together).map(|feeds| Retained { feeds, newest: self.revision() })
@@ -130,7 +130,7 @@ impl State {
         self.has_changes_from(table, from_revision).then(|| Changes::new(self.feeds_of(table), |_| from_revision))
     }
 
-    /// [`State::get_at`] for each revision whose changes are [left](State::changes_left_of).
+    /// [`State::get_at`] for each revision whose changes are [not reclaimed yet](State::changes_left_of).
     ///
     /// # Errors
     /// The revision is reclaimed, an import has replaced the rows since, or the table keeps no old rows.

@@ -117,9 +117,9 @@ impl Catalog {
         let mut positions = [None; 256];
         for (position, spec) in specs.iter().enumerate() {
             assert!(spec.id >= TableId::FIRST, "table {} ({}) is in the reserved range", spec.id, spec.name);
-            let place = &mut positions[usize::from(spec.id.0)];
-            assert!(place.is_none(), "table {} ({}) is declared twice", spec.id, spec.name);
-            *place = Some(u8::try_from(position).expect("at most 240 tables can be declared"));
+            let entry = &mut positions[usize::from(spec.id.0)];
+            assert!(entry.is_none(), "table {} ({}) is declared twice", spec.id, spec.name);
+            *entry = Some(u8::try_from(position).expect("at most 240 tables can be declared"));
         }
         Catalog { specs, positions }
     }

@@ -7,7 +7,7 @@
 //! A large deletion takes long, so the leader may *postpone* it ([`Transaction::postpone_above`]). The deletion then
 //! enters only the delta, and the leader applies that delta in steps, like a follower.
 
-mod placing;
+mod import;
 
 use std::ops::Bound;
 use std::thread;
@@ -33,8 +33,8 @@ pub struct Transaction<'a> {
     prepared_on: u64,
     delta: DeltaBuilder,
     pending: Pending,
-    /// The cost, in short rows, above which a deletion may be postponed.
-    deleted_at_once: usize,
+    /// The cost above which a deletion may be postponed. Deleting one short row costs 1.
+    postpone_threshold: usize,
     /// The transaction reads no row that it deletes from here on.
     may_postpone: bool,
     postponed: bool,
@@ -73,7 +73,7 @@ impl<'a> Transaction<'a> {
             prepared_on,
             delta: DeltaBuilder::default(),
             pending: Pending::default(),
-            deleted_at_once: usize::MAX,
+            postpone_threshold: usize::MAX,
             may_postpone: false,
             postponed: false,
             is_marked: false,
@@ -101,7 +101,7 @@ impl<'a> Transaction<'a> {
 
     /// Postpones deletions that cost more than `rows` short rows, once [`Transaction::allow_postponing`] was called.
     pub fn postpone_above(&mut self, rows: usize) {
-        self.deleted_at_once = rows;
+        self.postpone_threshold = rows;
     }
 
     /// Promises that this transaction does not look at any row that it deletes from here on, nor puts one with such a
@@ -118,7 +118,7 @@ impl<'a> Transaction<'a> {
 
     /// Whether to delete these rows later.
     fn postpones(&mut self, deletion: &Bulk) -> bool {
-        let most = self.deleted_at_once as u64;
+        let most = self.postpone_threshold as u64;
         let postpones = self.may_postpone && deletion.cost(self.state, most) > most;
         self.postponed |= postpones;
         work::write(if postpones { 1 } else { usize::try_from(deletion.rows()).unwrap_or(usize::MAX).max(1) }, 0);

@@ -12,36 +12,36 @@ const KEYS: usize = 200_000;
 const VALUE: [u8; 100] = [7; 100];
 
 /// The resident memory of this process, in bytes.
-fn used() -> usize {
+fn resident_bytes() -> usize {
     let statistics = std::fs::read_to_string("/proc/self/statm").expect("statm is readable");
     let pages: usize = statistics.split_whitespace().nth(1).and_then(|pages| pages.parse().ok()).expect("a number");
     pages * 4096
 }
 
-/// Adds keys of 18 bytes in order, `in_each` to a transaction, while a reader holds the state before it. Gives the
-/// growth of the process in bytes per key.
-fn grown(state: &mut State, prefix: &str, in_each: usize) -> usize {
-    let before = used();
-    for first in (0..KEYS).step_by(in_each) {
-        let shown = state.clone();
+/// Adds keys of 18 bytes in order, `batch_size` in each transaction, while a reader holds the previous state. Returns
+/// the growth of the process in bytes per key.
+fn bytes_per_key(state: &mut State, prefix: &str, batch_size: usize) -> usize {
+    let before = resident_bytes();
+    for first in (0..KEYS).step_by(batch_size) {
+        let published = state.clone();
         let mut transaction = state.begin(1);
-        for number in first..first + in_each {
+        for number in first..first + batch_size {
             transaction.put(TABLE, format!("{prefix}/{number:012}").as_bytes(), &VALUE, LeaseId::NONE);
         }
         transaction.finish().expect("rows changed");
-        drop(shown);
+        drop(published);
     }
-    (used() - before) / KEYS
+    (resident_bytes() - before) / KEYS
 }
 
 #[test]
 fn a_new_key_takes_little_memory_beside_its_value() {
     let mut state = State::new(&SPECS);
     // One-time allocations come first.
-    grown(&mut state, "first", 100);
-    let many = grown(&mut state, "bench", 100);
+    bytes_per_key(&mut state, "first", 100);
+    let many = bytes_per_key(&mut state, "bench", 100);
     assert!(many <= 200, "{many} bytes for a key that was put with others");
-    let alone = grown(&mut state, "alone", 1);
+    let alone = bytes_per_key(&mut state, "alone", 1);
     assert!(alone <= 230, "{alone} bytes for a key that was put alone");
     assert_eq!(state.len(TABLE), 3 * KEYS);
 }

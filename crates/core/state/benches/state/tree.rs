@@ -21,7 +21,7 @@ const SLICES: usize = 24;
 /// The maximum number of keys in a sampled measurement.
 const SAMPLE: usize = 200_000;
 
-/// One map, its last published root, and how long each slice of the present figure took.
+/// One map, its last published root, and how long each slice of the current measurement took.
 struct Contender<M> {
     map: M,
     root: Option<M>,

@@ -9,11 +9,11 @@ use crate::table::{History, TableId};
 pub(crate) struct Pending {
     pub(crate) changes: Vec<Change>,
     /// Earlier changes, already grouped by protocol.
-    sorted: Vec<Portion>,
+    sorted: Vec<ProtocolChanges>,
 }
 
 /// The changes of one protocol in one revision.
-pub(crate) struct Portion {
+pub(crate) struct ProtocolChanges {
     /// Any table of the protocol.
     pub(crate) table: TableId,
     /// Full parts, with [`PART_CHANGES`] changes each.
@@ -26,14 +26,14 @@ pub(crate) struct Portion {
 
 impl Pending {
     /// Packs full parts early, so that the last step stays short. Packed changes cannot be rolled back.
-    pub(crate) fn gather(&mut self, history: impl Fn(TableId) -> History) {
+    pub(crate) fn pack_full_parts(&mut self, history: impl Fn(TableId) -> History) {
         if self.changes.len() >= PART_CHANGES {
             self.sort(history);
         }
     }
 
     /// Gives `take` the changes of each protocol that has some.
-    pub(crate) fn split(mut self, history: impl Fn(TableId) -> History, mut take: impl FnMut(Portion)) {
+    pub(crate) fn split(mut self, history: impl Fn(TableId) -> History, mut take: impl FnMut(ProtocolChanges)) {
         // Nearly every revision is small and of one protocol, and needs no sorting.
         if let Some(&Change { table, .. }) = self.changes.first()
             && self.sorted.is_empty()
@@ -41,7 +41,7 @@ impl Pending {
             && self.changes.iter().all(|change| change.table.group() == table.group())
         {
             let weight = self.changes.iter().map(|change| change.weight(history(change.table))).sum();
-            return take(Portion { table, parts: Vec::new(), rest: self.changes, weight });
+            return take(ProtocolChanges { table, parts: Vec::new(), rest: self.changes, weight });
         }
         self.sort(history);
         self.sorted.into_iter().for_each(take);
@@ -52,7 +52,7 @@ impl Pending {
             let table = change.table;
             let found = self.sorted.iter().position(|portion| portion.table.group() == table.group());
             let index = found.unwrap_or_else(|| {
-                self.sorted.push(Portion { table, parts: Vec::new(), rest: Vec::new(), weight: 0 });
+                self.sorted.push(ProtocolChanges { table, parts: Vec::new(), rest: Vec::new(), weight: 0 });
                 self.sorted.len() - 1
             });
             let portion = &mut self.sorted[index];

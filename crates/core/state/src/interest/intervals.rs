@@ -113,10 +113,10 @@ impl<W: Ord> Intervals<W> {
 
     /// Visits the subscribers of all ranges that contain `key`, in order of (start, end).
     pub(super) fn matching<'a>(&'a self, key: &[u8], visit: &mut impl FnMut(&'a W)) {
-        self.stab(self.root, key, visit);
+        self.matching_below(self.root, key, visit);
     }
 
-    fn stab<'a>(&'a self, at: u32, key: &[u8], visit: &mut impl FnMut(&'a W)) {
+    fn matching_below<'a>(&'a self, at: u32, key: &[u8], visit: &mut impl FnMut(&'a W)) {
         if at == NONE {
             return;
         }
@@ -124,14 +124,14 @@ impl<W: Ord> Intervals<W> {
         if self.node(node.furthest).bounds.end().is_some_and(|furthest| furthest <= key) {
             return;
         }
-        self.stab(node.left, key, visit);
+        self.matching_below(node.left, key, visit);
         if node.bounds.start() > key {
             return;
         }
         if node.bounds.end().is_none_or(|end| key < end) {
             node.subscribers.as_slice().iter().for_each(&mut *visit);
         }
-        self.stab(node.right, key, visit);
+        self.matching_below(node.right, key, visit);
     }
 
     fn find(&self, start: &[u8], end: Option<&[u8]>) -> Option<u32> {
@@ -163,7 +163,7 @@ impl<W> Intervals<W> {
         self.balance(at)
     }
 
-    /// Takes the node of these bounds, which must be there, out of the subtree.
+    /// Takes the node with these bounds, which must exist, out of the subtree.
     fn remove_below(&mut self, at: u32, start: &[u8], end: Option<&[u8]>) -> u32 {
         assert!(at != NONE, "the range was found before");
         let &Node { left, right, .. } = self.node(at);

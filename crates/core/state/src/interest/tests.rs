@@ -99,7 +99,7 @@ proptest! {
 }
 
 #[test]
-fn keys_that_begin_each_other_thousands_deep_neither_overflow_nor_linger() {
+fn deeply_nested_prefixes_match_and_are_removed_without_a_stack_overflow() {
     let deep: Vec<Bytes> = (0..20_000).map(|length| Bytes::from(vec![b'x'; length])).collect();
     let mut index = InterestIndex::new();
     for (subscriber, key) in deep.iter().enumerate() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::chain::ChainWriter;
-use super::parts::{Begin, End, TableClaim, put_begin, put_end, put_lease, put_row};
+use super::parts::{Begin, End, TableHeader, put_begin, put_end, put_lease, put_row};
 use super::{BEGIN, END, HEADER_BYTES, LEASES, PAYLOAD_BYTES, ROWS};
 use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
@@ -48,7 +48,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
         take: F,
     ) -> Result<SnapshotBuilder<F>, E> {
         let count = |spec: &TableSpec| rows.get(&spec.id).copied().unwrap_or_default();
-        let mut claims: Vec<TableClaim> = tables.iter().map(|spec| TableClaim::new(spec, count(spec))).collect();
+        let mut claims: Vec<TableHeader> = tables.iter().map(|spec| TableHeader::new(spec, count(spec))).collect();
         claims.retain(|claim| !claim.id.is_optional() || claim.rows > 0);
         claims.sort_by_key(|claim| claim.id);
         let mut builder = SnapshotBuilder {

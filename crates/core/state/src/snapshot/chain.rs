@@ -31,7 +31,7 @@ pub(super) struct Chain {
 }
 
 /// A verified block.
-pub(super) struct Link<'b> {
+pub(super) struct VerifiedBlock<'b> {
     pub(super) kind: u8,
     pub(super) payload: &'b [u8],
 }
@@ -43,7 +43,7 @@ impl Chain {
     }
 
     /// Verifies the next block's length, checksum and sequence number.
-    pub(super) fn follow<'b>(&mut self, block: &'b [u8]) -> Result<Link<'b>, Corrupt> {
+    pub(super) fn verify_next<'b>(&mut self, block: &'b [u8]) -> Result<VerifiedBlock<'b>, Corrupt> {
         let sequence = self.sequence;
         let payload_begins = block.get(HEADER_BYTES..).unwrap_or_default();
         if sequence == 0 && !payload_begins.starts_with(&MAGIC) {
@@ -60,6 +60,6 @@ impl Chain {
         }
         self.previous = computed;
         self.sequence += 1;
-        Ok(Link { kind: header[0], payload: &content[HEADER_BYTES..] })
+        Ok(VerifiedBlock { kind: header[0], payload: &content[HEADER_BYTES..] })
     }
 }

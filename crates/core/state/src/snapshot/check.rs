@@ -4,7 +4,7 @@
 //! also hashes rows and leases, as [`Restore`](super::Restore) does. This costs about 0.2 µs a row, half as much as
 //! encoding it. Only the checksums cover the feed.
 
-use super::chain::{Chain, Link};
+use super::chain::{Chain, VerifiedBlock};
 use super::parts::{Begin, End, read_leases, read_rows, require};
 use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
@@ -51,9 +51,9 @@ impl Check {
     /// If the block is damaged or out of order.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
-        let Link { kind, payload } = self.chain.follow(block)?;
-        let in_place = (BEGIN..=END).contains(&kind) && kind >= self.section && self.section != END;
-        if !in_place || (sequence == 0) != (kind == BEGIN) {
+        let VerifiedBlock { kind, payload } = self.chain.verify_next(block)?;
+        let in_order = (BEGIN..=END).contains(&kind) && kind >= self.section && self.section != END;
+        if !in_order || (sequence == 0) != (kind == BEGIN) {
             return Err(Corrupt::Kind { sequence, kind });
         }
         self.section = kind;

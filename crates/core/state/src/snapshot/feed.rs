@@ -118,13 +118,13 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     )?;
     if tables.past.is_some() {
         require(before.is_some() || after.is_some(), "a row was deleted that was not there")?;
-        let filed_before = before.clone().filter(|_| before_code == BEFORE_HERE && revision > compacted);
-        let filed_after = match (&after, after_code) {
+        let stored_before = before.clone().filter(|_| before_code == BEFORE_HERE && revision > compacted);
+        let stored_after = match (&after, after_code) {
             (Some(row), AFTER_HERE) => Restored::Version(row.clone()),
             (None, _) if revision > compacted => Restored::Tombstone,
             _ => Restored::Nothing,
         };
-        state.restore_versions(table, key, revision, filed_before, filed_after);
+        state.restore_versions(table, key, revision, stored_before, stored_after);
     }
     let kind = if after.is_some() { ChangeKind::Put } else { ChangeKind::Delete };
     Ok(Change { revision, table, kind, key: Key::from(key), before, after })

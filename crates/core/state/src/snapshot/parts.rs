@@ -13,13 +13,13 @@ pub(super) struct Begin {
     pub(super) revision: u64,
     pub(super) compacted: u64,
     pub(super) time_milliseconds: u64,
-    pub(super) tables: Vec<TableClaim>,
+    pub(super) tables: Vec<TableHeader>,
     /// The protocols that are compacted beyond `compacted`, in order.
     pub(super) own_points: Vec<(TableId, u64)>,
 }
 
 /// A table as the first block announces it.
-pub(super) struct TableClaim {
+pub(super) struct TableHeader {
     pub(super) id: TableId,
     pub(super) history: u8,
     pub(super) rows: u64,
@@ -32,9 +32,9 @@ pub(super) struct End {
     pub(super) changes: u64,
 }
 
-impl TableClaim {
-    pub(super) fn new(spec: &TableSpec, rows: u64) -> TableClaim {
-        TableClaim { id: spec.id, history: history_code(spec.history), rows }
+impl TableHeader {
+    pub(super) fn new(spec: &TableSpec, rows: u64) -> TableHeader {
+        TableHeader { id: spec.id, history: history_code(spec.history), rows }
     }
 }
 
@@ -59,13 +59,13 @@ impl Begin {
         require(revision >= FIRST_REVISION, "its revision is below the first")?;
         require(revision < u64::MAX, "its revision is the last there could be")?;
         require(compacted <= revision, "it is compacted ahead of its revision")?;
-        let mut tables: Vec<TableClaim> = Vec::new();
+        let mut tables: Vec<TableHeader> = Vec::new();
         for _ in 0..input.integer()? {
             let id = TableId(input.byte()?);
             let history = input.byte()?;
             let rows = input.integer()?;
             require(tables.last().is_none_or(|last| last.id < id), "its tables are not in order")?;
-            tables.push(TableClaim { id, history, rows });
+            tables.push(TableHeader { id, history, rows });
         }
         let mut own_points: Vec<(TableId, u64)> = Vec::new();
         for _ in 0..if version >= OWN_POINTS_VERSION { input.integer()? } else { 0 } {

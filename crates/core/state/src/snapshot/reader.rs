@@ -3,9 +3,9 @@
 //! Each block's checksum is verified first, and its contents are validated against the earlier blocks. Memory grows
 //! with the bytes read, never with a count that the snapshot declares.
 
-use super::chain::{Chain, Link};
+use super::chain::{Chain, VerifiedBlock};
 use super::feed::FeedReader;
-use super::parts::{Begin, End, TableClaim, history_code, read_leases, read_rows, require};
+use super::parts::{Begin, End, TableHeader, history_code, read_leases, read_rows, require};
 use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
 use crate::lease::LeaseId;
@@ -19,7 +19,7 @@ pub struct Restore {
     /// The kind of the block before; blocks come in the order of their kinds.
     section: u8,
     chain: Chain,
-    tables: Vec<TableClaim>,
+    tables: Vec<TableHeader>,
     loading: Option<TableLoader>,
     last_lease: Option<LeaseId>,
     feed: FeedReader,
@@ -50,7 +50,7 @@ impl Restore {
     /// If the block is damaged or out of order, or contradicts earlier blocks. The restore cannot continue then.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
-        let Link { kind, payload } = self.chain.follow(block)?;
+        let VerifiedBlock { kind, payload } = self.chain.verify_next(block)?;
         self.enter(sequence, kind)?;
         let mut input = Input::new(payload);
         let read = match kind {
@@ -81,9 +81,9 @@ impl Restore {
     /// Checks that a block of this kind may come next. Finishes the last table once the rows end.
     fn enter(&mut self, sequence: u32, kind: u8) -> Result<(), Corrupt> {
         let first = sequence == 0;
-        let in_place =
+        let in_order =
             (BEGIN..=END).contains(&kind) && first == (kind == BEGIN) && kind >= self.section && self.section != END;
-        if !in_place {
+        if !in_order {
             return Err(Corrupt::Kind { sequence, kind });
         }
         if kind > ROWS {

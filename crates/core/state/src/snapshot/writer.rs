@@ -8,7 +8,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::chain::ChainWriter;
-use super::parts::{Begin, End, TableClaim, put_begin, put_end, put_lease, put_row};
+use super::parts::{Begin, End, TableHeader, put_begin, put_end, put_lease, put_row};
 use super::{
     AFTER_DELETED, AFTER_HERE, AFTER_LIVE, BEFORE_EARLIER, BEFORE_HERE, BEFORE_NONE, BEGIN, CHANGE, END, FEED,
     HEADER_BYTES, LEASES, PAYLOAD_BYTES, REVISION, ROWS,
@@ -92,7 +92,7 @@ impl Blocks {
         // A release without an optional table reads the snapshot as long as there is nothing in that table.
         let tables = self.state.specs().iter().zip(self.state.tables());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
-        let claim = |(spec, table): (&TableSpec, &Table)| TableClaim::new(spec, table.rows.len() as u64);
+        let claim = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);
         let revision = self.state.revision();
         let compacted = self.state.shared_compaction_point();
         let time_milliseconds = self.state.time_milliseconds();

@@ -116,7 +116,7 @@ impl State {
     }
 
     /// Stores an imported row with its own numbers. The feed and the history do not record it.
-    pub(crate) fn edit_place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
+    pub(crate) fn edit_import(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
         let RowNumbers { mut created, mut modified, version, lease } = numbers;
         if !self.is_versioned(table) {
             created = FIRST_REVISION;
@@ -138,7 +138,7 @@ impl State {
         let compacted = (self.history_bytes_of(table) == 0).then(|| self.compacted_of(table));
         let rows = &mut self.tables[position];
         if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
-            past.set_aside(compacted);
+            past.hide_all(compacted);
         }
         let Some(before) = rows.rows.remove(key) else { return };
         rows.bytes -= weight(key, &before);

@@ -292,7 +292,7 @@ impl State {
     }
 
     /// How many rows lay between two bounds at `revision`. Takes time in proportion to the changes since then, or
-    /// to the rows and filed versions between the bounds if those are fewer.
+    /// to the rows and superseded versions between the bounds if those are fewer.
     ///
     /// # Errors
     /// If the revision is below the compaction point or in the future.
@@ -413,7 +413,7 @@ impl State {
         self.feeds.iter().map(Feed::compacted).fold(self.compacted, u64::max)
     }
 
-    /// [`Retained::bytes`] of a table's protocol.
+    /// [`Retained::bytes`](crate::Retained::bytes) of a table's protocol.
     pub fn history_bytes_of(&self, table: TableId) -> u64 {
         self.feed(table).weight()
     }

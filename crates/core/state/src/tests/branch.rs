@@ -47,8 +47,12 @@ fn revoke(transaction: &mut Transaction<'_>) {
     assert!(transaction.revoke(LEASE));
 }
 
-/// A whole branch of `long`, its delta, and the state after `meanwhile`, which has advanced for the delta.
-fn beside(long: fn(&mut Transaction<'_>), meanwhile: fn(&mut Transaction<'_>)) -> (Branch, Bytes, State) {
+/// Applies `long` to a branch while `meanwhile` changes the state. Returns the finished branch, its delta, and the
+/// state, advanced to the delta's revision.
+fn branch_with_concurrent_change(
+    long: fn(&mut Transaction<'_>),
+    meanwhile: fn(&mut Transaction<'_>),
+) -> (Branch, Bytes, State) {
     let mut state = full();
     let delta = change(&mut state.at_revision(AHEAD), long);
     let mut branch = Branch::new(&state, delta.clone()).unwrap();
@@ -74,7 +78,7 @@ fn assert_equal(merged: &State, applied: &State) {
 #[test]
 fn a_merge_gives_what_applying_gives_although_other_tables_and_leases_changed() {
     for long in [clear, revoke] {
-        let (branch, delta, mut merged) = beside(long, |transaction| {
+        let (branch, delta, mut merged) = branch_with_concurrent_change(long, |transaction| {
             transaction.grant(OTHER_LEASE, 1000, 2);
             transaction.put(OTHER, b"key", b"value", OTHER_LEASE);
             transaction.checkpoint(LEASE, 500);
@@ -97,12 +101,12 @@ fn a_branch_whose_tables_or_leases_changed_is_not_merged() {
         (revoke, |transaction| transaction.put(OTHER, b"key", b"", LEASE)),
     ];
     for (long, meanwhile) in cases {
-        let (branch, _, mut state) = beside(long, meanwhile);
+        let (branch, _, mut state) = branch_with_concurrent_change(long, meanwhile);
         let before = state.hash();
         assert!(branch.merge(&mut state).is_err());
         assert_eq!(state.hash(), before);
 
-        let (branch, delta, mut state) = beside(long, meanwhile);
+        let (branch, delta, mut state) = branch_with_concurrent_change(long, meanwhile);
         let mut incremental = IncrementalApply::new(&state, [delta.clone()]);
         incremental.go_on_from(branch);
         while !incremental.go_on(1_000).unwrap() {}

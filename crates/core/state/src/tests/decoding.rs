@@ -25,7 +25,7 @@ fn prepared(history: &[Vec<super::script::Operation>]) -> (State, Vec<u8>) {
     transaction.checkpoint(LeaseId(9), 10);
     transaction.revoke(LeaseId(9));
     transaction.compact(before.revision() + 1).expect("the newest revision");
-    let delta = transaction.finish().expect("it wrote").to_vec();
+    let delta = transaction.finish().expect("the transaction wrote").to_vec();
     (before, delta)
 }
 
@@ -149,7 +149,7 @@ fn a_lease_with_versioned_rows_ends_at_a_revision() {
     let mut transaction = state.begin(1);
     transaction.grant(LeaseId(1), 1_000, 2);
     transaction.put(KEPT, b"k", b"v", LeaseId(1));
-    transaction.finish().expect("it wrote");
+    transaction.finish().expect("the transaction wrote");
     let revoke = |flags| [&[2, flags, 1, 0, 0, 0, 2, 0, 6][..], &1_i64.to_le_bytes()].concat();
     assert_eq!(check(&state, &revoke(0)), Err(Malformed::Unclaimed));
     assert_eq!(check(&state, &revoke(1)), Ok(()));
@@ -162,7 +162,7 @@ fn a_delta_decodes_to_its_edits() {
     transaction.grant(LeaseId(-5), 60_000, 2);
     transaction.put(KEPT, b"k", b"v", LeaseId(-5));
     transaction.delete(KEPT, b"k");
-    let bytes = transaction.finish().expect("it wrote");
+    let bytes = transaction.finish().expect("the transaction wrote");
     let delta = Delta::decode(&bytes).expect("well formed");
     assert_eq!((delta.claims_revision(), delta.prepared_on(), delta.time_milliseconds()), (true, 1, 1_234));
     let edits: Vec<Edit<'_>> = delta.edits().map(|edit| edit.expect("well formed")).collect();

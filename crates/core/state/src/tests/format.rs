@@ -67,15 +67,15 @@ fn the_encoding_of_bulk_deletions_is_stable() {
     for key in 0..1000_u16 {
         transaction.put(KEPT, &key.to_be_bytes(), b"", LeaseId(if key < 300 { 0 } else { 7 }));
     }
-    transaction.finish().expect("it wrote");
+    transaction.finish().expect("the transaction wrote");
     let mut follower = state.clone();
     let mut transaction = state.begin(2_000);
     assert_eq!(transaction.delete_range(KEPT, Bound::Excluded(b"\0\0"), Bound::Excluded(&300_u16.to_be_bytes())), 299);
     transaction.revoke(LeaseId(7));
-    let delta = transaction.finish().expect("it wrote");
+    let delta = transaction.finish().expect("the transaction wrote");
     assert_eq!(hex(&delta), concat!("02010200000002d00f", "0810020001ab02", "060700000000000000"));
     assert_eq!((state.len(KEPT), state.lease_count()), (1, 0));
-    follower.apply(&delta).expect("it fits");
+    follower.apply(&delta).expect("the delta applies");
     assert_eq!(follower.hash(), state.hash());
 }
 
@@ -86,7 +86,7 @@ fn deltas_of_version_1_are_readable() {
     let mut reader = State::new(&SPECS);
     for delta in deltas {
         let first = [&[1], &delta[1..]].concat();
-        reader.apply(&first).expect("it is read");
+        reader.apply(&first).expect("the version is supported");
     }
     assert_eq!(reader.hash(), state.hash());
 }
@@ -128,7 +128,7 @@ fn the_second_formats_have_other_versions_and_the_same_layout() {
     let second: Vec<Bytes> = state.snapshot().collect();
     assert_eq!((second[0][17], first[0][17]), (2, 1), "the version follows the header and the magic");
     assert_eq!(first[0][19..30], second[0][19..30]);
-    assert_eq!(State::restore(&SPECS, &second).expect("it is read").hash(), state.hash());
+    assert_eq!(State::restore(&SPECS, &second).expect("the version is supported").hash(), state.hash());
 
     let mut transaction = state.begin(4_000);
     transaction.mark();
@@ -140,16 +140,16 @@ fn the_second_formats_have_other_versions_and_the_same_layout() {
 
 /// Older members refuse such a delta by its version.
 #[test]
-fn the_encoding_of_placed_rows_is_stable() {
+fn the_encoding_of_imported_rows_is_stable() {
     let mut state = State::new(&SPECS);
     let mut follower = state.clone();
     let mut transaction = state.begin(1_000);
-    transaction.advance(300).expect("it is ahead");
+    transaction.advance(300).expect("the revision is ahead");
     let numbers = RowNumbers { created: 2, modified: 290, version: 3, lease: LeaseId(-2) };
-    transaction.place(KEPT, b"a", b"first", numbers).expect("it is a row");
-    transaction.place(EVENTS, b"/a", b"", RowNumbers { lease: LeaseId::NONE, ..numbers }).expect("it is a row");
+    transaction.place(KEPT, b"a", b"first", numbers).expect("the row is valid");
+    transaction.place(EVENTS, b"/a", b"", RowNumbers { lease: LeaseId::NONE, ..numbers }).expect("the row is valid");
     transaction.withdraw(EVENTS, b"/a");
-    let delta = transaction.finish().expect("it wrote");
+    let delta = transaction.finish().expect("the transaction wrote");
     let expected = concat!(
         "04010400000001e807",
         "0cac02",
@@ -158,7 +158,7 @@ fn the_encoding_of_placed_rows_is_stable() {
         "0b20022f61",
     );
     assert_eq!(hex(&delta), expected);
-    follower.apply(&delta).expect("it fits");
+    follower.apply(&delta).expect("the delta applies");
     assert_eq!(follower.hash(), state.hash());
 }
 
@@ -170,7 +170,7 @@ fn a_snapshot_names_an_optional_table_only_if_it_has_rows() {
     State::restore(&SPECS, state.snapshot()).expect("a release without the table reads it");
     let mut transaction = state.begin(1_000);
     transaction.put(OPTIONAL, b"a", b"", LeaseId::NONE);
-    transaction.finish().expect("it wrote");
+    transaction.finish().expect("the transaction wrote");
     assert_eq!(State::restore(&SPECS, state.snapshot()).err(), Some(Corrupt::Table(OPTIONAL)));
     assert_eq!(State::restore(&specs, state.snapshot()).expect("it has the table").hash(), state.hash());
 }

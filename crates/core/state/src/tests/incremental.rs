@@ -127,7 +127,7 @@ fn a_large_revision_is_reclaimed_in_bounded_steps() {
         state.reclaim(BUDGET);
         state.check();
         turns += 1;
-        assert!(turns < 100, "it comes to an end");
+        assert!(turns < 100, "reclaiming terminates");
     }
     assert!(turns >= 2 * 2 * KEYS as usize / BUDGET - 4, "{turns} turns for two large revisions");
     assert_eq!(state.changes(4).unwrap().count(), 1);

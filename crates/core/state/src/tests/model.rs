@@ -215,7 +215,7 @@ impl Model {
 
     /// Asserts that the state's history at `index` holds the changes of `tables` above `point`.
     fn assert_retained(&self, state: &State, index: usize, tables: &[TableId], point: u64) {
-        let history = state.histories().nth(index).expect("they were counted");
+        let history = state.histories().nth(index).expect("the history exists");
         let above = self.events.iter().filter(|event| event.revision > point && tables.contains(&event.table));
         let changed: BTreeSet<(u64, TableId)> = above.map(|event| (event.revision, event.table)).collect();
         assert_eq!((history.revisions(), history.bytes() == 0), (changed.len(), changed.is_empty()));
@@ -226,7 +226,7 @@ impl Model {
                 transaction.compact_tables(history.table(), revision).expect("within the history");
             }
             transaction.finish();
-            let left = copy.histories().nth(index).expect("they were counted");
+            let left = copy.histories().nth(index).expect("the history exists");
             left.bytes() <= bytes && left.revisions() <= revisions
         };
         for (bytes, revisions) in [(0, 9), (300, 9), (1_000, 9), (3_000, 9), (u64::MAX, 2), (u64::MAX, usize::MAX)] {
@@ -304,7 +304,7 @@ pub(super) fn assert_same(left: &State, right: &State) {
     assert_eq!((left.reclaim(usize::MAX), right.reclaim(usize::MAX)), (0, 0));
     for (position, spec) in left.specs().iter().enumerate() {
         assert_eq!(spec.history == History::Kept, left.tables()[position].past.is_some());
-        let filed = |state: &State| state.tables()[position].past.as_ref().map(OldVersions::dump);
-        assert_eq!(filed(&left), filed(&right), "filed versions of {}", spec.name);
+        let old_versions = |state: &State| state.tables()[position].past.as_ref().map(OldVersions::dump);
+        assert_eq!(old_versions(&left), old_versions(&right), "old versions of {}", spec.name);
     }
 }

@@ -14,14 +14,14 @@ fn written(formats: Formats) -> State {
         let mut transaction = state.begin(1_000);
         transaction.put(KEPT, b"key", value, LeaseId::NONE);
         transaction.put(EVENTS, b"key", value, LeaseId::NONE);
-        transaction.finish().expect("it wrote");
+        transaction.finish().expect("the transaction wrote");
     }
     state
 }
 
 fn compact(state: &mut State, table: TableId, revision: u64) -> Bytes {
     let mut transaction = state.begin(1);
-    transaction.compact_tables(table, revision).expect("it is within the history");
+    transaction.compact_tables(table, revision).expect("the revision is within the history");
     transaction.finish().expect("the point moved")
 }
 
@@ -33,15 +33,18 @@ fn a_compaction_leaves_the_history_of_other_protocols() {
     let delta = compact(&mut state, EVENTS, 4);
     assert_eq!(delta[..], [5, 0, 1, 0, 0, 0, 4, 1, 13, 0x20, 4]);
     assert_ne!(follower.hash(), state.hash(), "the hash covers each point");
-    follower.apply(&delta).expect("it fits");
+    follower.apply(&delta).expect("the delta applies");
     follower.reclaim(usize::MAX);
     let blocks: Vec<Bytes> = follower.snapshot().collect();
     assert_eq!(blocks[0][17], 3, "older releases refuse the snapshot by its version");
-    let restored = State::restore(&SPECS, &blocks).expect("it is whole");
+    let restored = State::restore(&SPECS, &blocks).expect("the snapshot is complete");
     for other in [&follower, &restored] {
         assert_eq!(other.hash(), state.hash());
-        assert_eq!(other.get_at(KEPT, b"key", 2).expect("it is kept").expect("it was put").value(), b"2");
-        assert_eq!(other.changes_of(KEPT, 2).expect("it is kept").count(), 3);
+        assert_eq!(
+            other.get_at(KEPT, b"key", 2).expect("the revision is not compacted").expect("it was put").value(),
+            b"2"
+        );
+        assert_eq!(other.changes_of(KEPT, 2).expect("the revision is not compacted").count(), 3);
         assert_eq!(other.changes_of(EVENTS, 3).err(), Some(HistoryError::Compacted { compacted: 4 }));
         assert_eq!((other.history_bytes_of(KEPT), other.history_bytes_of(EVENTS)), (bytes, 0));
     }
@@ -56,7 +59,7 @@ fn before_the_upgrade_is_finished_a_compaction_is_written_as_older_releases_writ
     let mut state = written(Formats::Third);
     let mut older = written(Formats::Third);
     let mut transaction = older.begin(1);
-    transaction.compact(3).expect("it is within the history");
+    transaction.compact(3).expect("the revision is within the history");
     assert_eq!(Some(compact(&mut state, EVENTS, 3)), transaction.finish());
     assert_eq!((state.compacted_of(KEPT), state.hash()), (3, older.hash()));
     state.write_as(Formats::Fourth);
@@ -82,11 +85,12 @@ fn a_large_revision_of_two_protocols_survives_a_snapshot() {
         let table = if number % 8 == 0 { KEPT } else { EVENTS };
         transaction.put(table, &number.to_be_bytes(), b"", LeaseId::NONE);
     }
-    transaction.finish().expect("it wrote");
+    transaction.finish().expect("the transaction wrote");
     compact(&mut state, KEPT, 3);
-    let restored = State::restore(&SPECS, state.snapshot()).expect("it is whole");
+    let restored = State::restore(&SPECS, state.snapshot()).expect("the snapshot is complete");
     for (table, from, changes) in [(KEPT, 3, 2 + 625), (EVENTS, 2, 3 + 4_375)] {
-        let of = |state: &State| state.changes_of(table, from).expect("it is kept").collect::<Vec<_>>();
+        let of =
+            |state: &State| state.changes_of(table, from).expect("the revision is not compacted").collect::<Vec<_>>();
         assert_eq!(of(&state).len(), changes);
         assert_eq!(of(&restored), of(&state));
     }

@@ -65,7 +65,7 @@ proptest! {
         let whole = blocks.clone();
         let at = at.index(blocks[block].len());
         blocks[block][at] ^= 1 << bit;
-        prop_assert!(State::restore(&SPECS, &blocks).is_err(), "a bit of block {block} was turned");
+        prop_assert!(State::restore(&SPECS, &blocks).is_err(), "a bit of block {block} was flipped");
         blocks[block] = whole[block][..at].to_vec();
         prop_assert!(State::restore(&SPECS, &blocks).is_err(), "block {block} was cut");
         blocks.remove(block);
@@ -147,7 +147,7 @@ fn a_large_state_comes_in_bounded_blocks_with_length_headers() {
 }
 
 #[test]
-fn a_snapshot_is_of_the_moment_it_was_asked_for() {
+fn later_writes_do_not_change_a_snapshot() {
     let mut state = large();
     let expected: Vec<Bytes> = state.snapshot().collect();
     let mut blocks = state.snapshot();
@@ -170,7 +170,7 @@ fn checked<B: AsRef<[u8]>>(blocks: &[B]) -> Result<(), Corrupt> {
 
 #[cfg(debug_assertions)]
 #[test]
-fn a_check_demands_of_the_rows_what_a_restore_demands() {
+fn check_and_restore_reject_the_same_corrupt_row() {
     let mut state = large();
     let blocks: Vec<Bytes> = state.snapshot().collect();
     assert_eq!(checked(&blocks), Ok(()));

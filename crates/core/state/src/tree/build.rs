@@ -5,28 +5,28 @@
 use std::mem::{self, MaybeUninit};
 use std::slice;
 
-use super::free_list::Blank;
+use super::free_list::UninitNode;
 use super::head::{ByteList, Head, WIDTH};
+use super::label::Label;
 use super::link::NodeLink;
-use super::node::{Branch, Node, PLACES, Slot, listed, listing};
-use super::text::Text;
+use super::node::{Branch, MAX_SLOTS, Node, Slot, byte_list_if_wide, byte_list_slots};
 use super::version::{Stamp, Version};
 
 /// Allocates an uninitialised node with room for `length` slots.
 ///
 /// # Panics
-/// If `length` is not between 1 and [`PLACES`].
-pub(super) fn blank<V>(length: usize) -> Blank<V> {
+/// If `length` is not between 1 and [`MAX_SLOTS`].
+pub(super) fn uninit_node<V>(length: usize) -> UninitNode<V> {
     macro_rules! of_length {
         ($($length:literal)*) => {{
-            const { assert!([$($length),*].len() == PLACES, "a node of every length can be made") }
+            const { assert!([$($length),*].len() == MAX_SLOTS, "a node of every length can be made") }
             match length {
                 $($length => Box::new(Node {
                     stamp: Stamp::default(),
                     count: 0,
-                    places: [const { MaybeUninit::uninit() }; $length],
+                    raw_slots: [const { MaybeUninit::uninit() }; $length],
                 }),)*
-                _ => unreachable!("a node has 1 to {PLACES} places, not {length}"),
+                _ => unreachable!("a node has 1 to {MAX_SLOTS} slots, not {length}"),
             }
         }};
     }
@@ -38,7 +38,7 @@ pub(super) fn blank<V>(length: usize) -> Blank<V> {
 
 /// Builds a branch from the concatenation of `parts`, which must fill the node exactly.
 #[inline(always)]
-fn fill<V>(mut node: Blank<V>, stamp: Stamp, head: Head, count: u32, parts: [&[Slot<V>]; 4]) -> Branch<V> {
+fn fill<V>(mut node: UninitNode<V>, stamp: Stamp, head: Head, count: u32, parts: [&[Slot<V>]; 4]) -> Branch<V> {
     node.stamp = stamp;
     node.count = count;
     Branch { head, node: NodeLink::new(node, parts) }
@@ -46,9 +46,9 @@ fn fill<V>(mut node: Blank<V>, stamp: Stamp, head: Head, count: u32, parts: [&[S
 
 /// Builds a replacement for `old` from `parts`, with the same key count. `old` stays valid, so `parts` may borrow from
 /// it.
-fn renewed<V>(version: &mut Version<V>, old: &Branch<V>, head: Head, parts: [&[Slot<V>]; 4]) -> Branch<V> {
+fn rebuilt<V>(version: &mut Version<V>, old: &Branch<V>, head: Head, parts: [&[Slot<V>]; 4]) -> Branch<V> {
     let length = parts.iter().map(|part| part.len()).sum();
-    let node = version.spare(length).unwrap_or_else(|| blank(length));
+    let node = version.take_free_node(length).unwrap_or_else(|| uninit_node(length));
     fill(node, version.stamp(), head, old.node.count, parts)
 }
 
@@ -70,11 +70,11 @@ pub(super) fn own<'a, V>(version: &mut Version<V>, branch: &'a mut Branch<V>) ->
 /// the cache.
 fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
     let old = *branch;
-    let length = old.node.places.len();
-    let mut node = version.spare(length).unwrap_or_else(|| blank(length));
+    let length = old.node.raw_slots.len();
+    let mut node = version.take_free_node(length).unwrap_or_else(|| uninit_node(length));
     node.stamp = version.stamp();
     node.count = old.node.count;
-    branch.node = NodeLink::new(node, [&old.node.places, &[], &[], &[]]);
+    branch.node = NodeLink::new(node, [&old.node.raw_slots, &[], &[], &[]]);
     version.discard_branch(old);
 }
 
@@ -89,17 +89,17 @@ pub(super) fn grow<V>(
     let (before, after) = branch.slots().split_at(index);
     let slot = slice::from_ref(slot);
     let mut head = branch.head;
-    // A fan never becomes wide: it has at most `WIDTH` blades, and perhaps a terminal.
-    let new = if head.is_fan() || branch.ways() + usize::from(byte.is_some()) <= WIDTH {
+    // A partitioned branch never becomes wide: it has at most `WIDTH` partitions, and perhaps a terminal.
+    let new = if head.is_partitioned() || branch.fan_out() + usize::from(byte.is_some()) <= WIDTH {
         head.insert(index, byte);
-        renewed(version, branch, head, [before, slot, after, &[]])
+        rebuilt(version, branch, head, [before, slot, after, &[]])
     } else {
         let mut bytes = branch.byte_list();
         if let Some(byte) = byte {
             bytes.insert(index - head.terminals(), byte);
         }
         head = bytes.head(head.is_terminal() || byte.is_none());
-        renewed(version, branch, head, [before, slot, after, listed(head, &listing(&bytes))])
+        rebuilt(version, branch, head, [before, slot, after, byte_list_if_wide(head, &byte_list_slots(&bytes))])
     };
     replace(version, branch, new);
 }
@@ -116,10 +116,10 @@ pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index:
             bytes.remove(at);
         }
         head = bytes.head(head.is_terminal() && index > 0);
-        renewed(version, branch, head, [before, after, listed(head, &listing(&bytes)), &[]])
+        rebuilt(version, branch, head, [before, after, byte_list_if_wide(head, &byte_list_slots(&bytes)), &[]])
     } else {
         head.remove(index);
-        renewed(version, branch, head, [before, after, &[], &[]])
+        rebuilt(version, branch, head, [before, after, &[], &[]])
     };
     replace(version, branch, new);
     removed
@@ -162,24 +162,26 @@ pub(super) fn single<V>(
     let count: usize = all.iter().map(Slot::count).sum();
     let count = u32::try_from(count).expect("a tree has less than 2^32 keys");
     let head = bytes.head(is_terminal);
-    let listing = listing(&bytes);
-    let list = listed(head, &listing);
-    fill(blank(all.len() + list.len()), stamp, head, count, [&all, list, &[], &[]])
+    let byte_list_slots = byte_list_slots(&bytes);
+    let list = byte_list_if_wide(head, &byte_list_slots);
+    fill(uninit_node(all.len() + list.len()), stamp, head, count, [&all, list, &[], &[]])
 }
 
-/// Builds a fan from the terminal, if any, and the slots of each blade, with the first byte that belongs to it.
-pub(super) fn fan<V>(
+/// Builds a partitioned branch from the terminal, if any, and the slots of each partition, with the first byte that
+/// belongs to it.
+pub(super) fn partitioned<V>(
     stamp: Stamp,
     terminal: Option<Slot<V>>,
-    blades: impl ExactSizeIterator<Item = (u8, KeyedSlots<V>)>,
+    partitions: impl ExactSizeIterator<Item = (u8, KeyedSlots<V>)>,
 ) -> Branch<V> {
-    let blades = blades.enumerate().map(|(at, (first, slots))| (if at == 0 { 0 } else { first }, blade(stamp, slots)));
-    let firsts = single(stamp, terminal, blades);
-    assert!(!firsts.head.is_wide(), "a fan has at most {WIDTH} blades");
-    Branch { head: firsts.head.of_fan(), ..firsts }
+    let partitions =
+        partitions.enumerate().map(|(at, (first, slots))| (if at == 0 { 0 } else { first }, partition(stamp, slots)));
+    let firsts = single(stamp, terminal, partitions);
+    assert!(!firsts.head.is_wide(), "a partitioned branch has at most {WIDTH} partitions");
+    Branch { head: firsts.head.into_partitioned(), ..firsts }
 }
 
-/// Builds a blade from `slots`, and returns the fan's slot for it.
-pub(super) fn blade<V>(stamp: Stamp, slots: KeyedSlots<V>) -> Slot<V> {
-    Slot::Branch { text: Text::EMPTY, branch: single(stamp, None, slots.into_iter()) }
+/// Builds a partition from `slots`, and returns the partitioned branch's slot for it.
+pub(super) fn partition<V>(stamp: Stamp, slots: KeyedSlots<V>) -> Slot<V> {
+    Slot::Branch { label: Label::EMPTY, branch: single(stamp, None, slots.into_iter()) }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::Tree;
 use super::build::KeyedSlots;
 use super::edge::{Target, edge};
-use super::link::Kept;
-use super::node::{LEAF_TEXT, Slot};
+use super::label::{Label, common};
+use super::link::StoredValue;
+use super::node::{LEAF_LABEL_BYTES, Slot};
 use super::prefetch::Value;
-use super::split::{HALF, arrange};
-use super::text::{Text, common};
+use super::split::{HALF, build_branch};
 use super::version::{ShortStamp, Stamp, Version};
 
 /// Up to this number of leaves become a run in the parent, rather than a branch of their own.
@@ -32,7 +32,7 @@ pub struct Loader<V> {
 struct Open<V> {
     /// The length of the key prefix that leads to this branch.
     depth: usize,
-    terminal: Option<(Kept<V>, ShortStamp)>,
+    terminal: Option<(StoredValue<V>, ShortStamp)>,
     slots: KeyedSlots<V>,
 }
 
@@ -44,8 +44,8 @@ struct Pending<V> {
 
 enum Subtree<V> {
     Built(Target<V>),
-    /// The terminal and a few leaves with short texts, which may become a run in the parent.
-    Few(Option<(Kept<V>, ShortStamp)>, KeyedSlots<V>),
+    /// The terminal and a few leaves with short labels, which may become a run in the parent.
+    Few(Option<(StoredValue<V>, ShortStamp)>, KeyedSlots<V>),
 }
 
 /// A key was loaded that is not greater than the key before it.
@@ -78,7 +78,7 @@ impl<V: Value> Loader<V> {
         } else {
             self.last = Some(key.to_vec());
         }
-        let leaf = Target::Leaf(Kept::new(value), STAMP.to_born());
+        let leaf = Target::Leaf(StoredValue::new(value), STAMP.to_short());
         self.pending = Some(Pending { subtree: Subtree::Built(leaf), depth: key.len() });
         Ok(())
     }
@@ -115,33 +115,33 @@ impl<V> Loader<V> {
             terminal: None,
             slots: Vec::new(),
         });
-        self.hang(last, &mut open);
+        self.add_pending(last, &mut open);
         self.open.push(open);
     }
 
     /// Adds the pending subtree as the last slot of `open`, which then becomes the pending subtree.
     fn attach(&mut self, last: &[u8], mut open: Open<V>) {
-        self.hang(last, &mut open);
+        self.add_pending(last, &mut open);
         let few = open.slots.len() < RUN && open.slots.iter().all(|(_, slot)| matches!(slot, Slot::Leaf { .. }));
         let subtree = Subtree::Few(open.terminal, open.slots);
         self.pending =
             Some(Pending { subtree: if few { subtree } else { Subtree::Built(subtree.build()) }, depth: open.depth });
     }
 
-    fn hang(&mut self, last: &[u8], open: &mut Open<V>) {
+    fn add_pending(&mut self, last: &[u8], open: &mut Open<V>) {
         let pending = self.pending.take().expect("a last key was pushed");
-        let Some((&byte, text)) = last[open.depth..pending.depth].split_first() else {
+        let Some((&byte, label)) = last[open.depth..pending.depth].split_first() else {
             match pending.subtree {
-                Subtree::Built(Target::Leaf(value, born)) => open.terminal = Some((value, born)),
-                _ => unreachable!("a branch hangs below where another one opens"),
+                Subtree::Built(Target::Leaf(value, created)) => open.terminal = Some((value, created)),
+                _ => unreachable!("a child branch is deeper than its parent"),
             }
             return;
         };
         match pending.subtree {
-            Subtree::Few(terminal, slots) if fits(text, &slots) => {
-                open.slots.extend(run(byte, text, terminal, slots));
+            Subtree::Few(terminal, slots) if fits(label, &slots) => {
+                open.slots.extend(run(byte, label, terminal, slots));
             }
-            subtree => open.slots.push((byte, edge(STAMP, text, subtree.build()))),
+            subtree => open.slots.push((byte, edge(STAMP, label, subtree.build()))),
         }
     }
 }
@@ -151,30 +151,35 @@ impl<V> Subtree<V> {
         match self {
             Subtree::Built(target) => target,
             Subtree::Few(terminal, slots) => {
-                let terminal = terminal.map(|(value, born)| edge(STAMP, &[], Target::Leaf(value, born)));
-                Target::Branch(arrange(STAMP, terminal, slots))
+                let terminal = terminal.map(|(value, created)| edge(STAMP, &[], Target::Leaf(value, created)));
+                Target::Branch(build_branch(STAMP, terminal, slots))
             }
         }
     }
 }
 
-/// Whether the leaves still fit into their slots with `text` and their key byte prepended.
-fn fits<V>(text: &[u8], slots: &KeyedSlots<V>) -> bool {
+/// Whether the leaves still fit into their slots with `label` and their key byte prepended.
+fn fits<V>(label: &[u8], slots: &KeyedSlots<V>) -> bool {
     slots.iter().all(|(_, slot)| match slot {
-        Slot::Leaf { text: own, .. } => text.len() + 1 + own.len() <= LEAF_TEXT,
+        Slot::Leaf { label: own, .. } => label.len() + 1 + own.len() <= LEAF_LABEL_BYTES,
         _ => false,
     })
 }
 
 /// The leaves of a branch as a run in the branch above.
-fn run<V>(byte: u8, text: &[u8], terminal: Option<(Kept<V>, ShortStamp)>, slots: KeyedSlots<V>) -> KeyedSlots<V> {
-    let terminal = terminal.map(|(value, born)| (byte, edge(STAMP, text, Target::Leaf(value, born))));
+fn run<V>(
+    byte: u8,
+    label: &[u8],
+    terminal: Option<(StoredValue<V>, ShortStamp)>,
+    slots: KeyedSlots<V>,
+) -> KeyedSlots<V> {
+    let terminal = terminal.map(|(value, created)| (byte, edge(STAMP, label, Target::Leaf(value, created))));
     let leaves = slots.into_iter().map(|(below, slot)| match slot {
-        Slot::Leaf { text: own, born, value } => {
-            let text = Text::new(&[text, &[below], own.as_slice()].concat());
-            (byte, Slot::Leaf { text, born, value })
+        Slot::Leaf { label: own, created, value } => {
+            let label = Label::new(&[label, &[below], own.as_slice()].concat());
+            (byte, Slot::Leaf { label, created, value })
         }
-        _ => unreachable!("few slots are leaves"),
+        _ => unreachable!("a run holds only leaves"),
     });
     terminal.into_iter().chain(leaves).collect()
 }

@@ -1,4 +1,7 @@
-//! The search keys of a branch: the key byte of each slot. `node` defines terminal, wide branch, fan and blade.
+//! The head of a branch: its flags, and the key byte of each slot.
+//!
+//! The *terminal* is the leaf of the key that ends at the branch. A *wide* branch has more key bytes than fit into its
+//! head. A *partitioned* branch divides its children among *partitions*, by ranges of key bytes.
 
 /// The number of key bytes in a head. It also limits the slots of a narrow branch, not counting the terminal.
 pub(super) const WIDTH: usize = 16;
@@ -10,8 +13,8 @@ pub(super) const STRIDE: usize = WIDE / WIDTH;
 /// The key bytes and flags of a branch. They are stored next to the pointer to its node, so a search takes one cache
 /// miss on each level instead of two.
 ///
-/// Invariants: the used keys ascend, and unused keys are 0xff. In a fan they ascend strictly, from 0. Each slot but the
-/// terminal has a key; in a wide branch, only the first of each [`STRIDE`] slots does.
+/// Invariants: the used keys ascend, and unused keys are 0xff. In a partitioned branch they ascend strictly, from 0.
+/// Each slot but the terminal has a key; in a wide branch, only the first of each [`STRIDE`] slots does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     keys: [u8; WIDTH],
@@ -20,8 +23,8 @@ pub(super) struct Head {
 
 /// The flag of a branch whose first slot is the leaf of the key that ends there.
 const TERMINAL: u8 = 1;
-/// The flag of a branch whose slots (but the terminal) lead to blades.
-const IS_FAN: u8 = 2;
+/// The flag of a branch whose slots (but the terminal) lead to partitions.
+const IS_PARTITIONED: u8 = 2;
 /// The flag of a wide branch, whose node stores the key bytes after the slots.
 const IS_WIDE: u8 = 4;
 
@@ -33,9 +36,9 @@ impl Head {
         self.flags & TERMINAL != 0
     }
 
-    /// Whether the slots (but the terminal) lead to blades.
-    pub(super) fn is_fan(&self) -> bool {
-        self.flags & IS_FAN != 0
+    /// Whether the slots (but the terminal) lead to partitions.
+    pub(super) fn is_partitioned(&self) -> bool {
+        self.flags & IS_PARTITIONED != 0
     }
 
     /// Whether the node stores the key bytes after the slots.
@@ -43,9 +46,9 @@ impl Head {
         self.flags & IS_WIDE != 0
     }
 
-    /// This head, marked as a fan.
-    pub(super) fn of_fan(self) -> Self {
-        Head { flags: self.flags | IS_FAN, ..self }
+    /// This head, marked as partitioned.
+    pub(super) fn into_partitioned(self) -> Self {
+        Head { flags: self.flags | IS_PARTITIONED, ..self }
     }
 
     /// How many keys are smaller than `byte`. Written so that it compiles to a single comparison of all 16.
@@ -91,19 +94,21 @@ impl Head {
         let at = index - self.terminals();
         self.keys.copy_within(at + 1.., at);
         self.keys[WIDTH - 1] = u8::MAX;
-        if self.is_fan() && at == 0 {
-            // The new first blade takes over the byte range of the removed one.
+        if self.is_partitioned() && at == 0 {
+            // The new first partition takes over the byte range of the removed one.
             self.keys[0] = 0;
         }
     }
 
-    /// How many bytes of the key a step to a slot (other than the terminal) consumes: a fan leaves that to the blade.
+    /// The number of key bytes that a descent into a child consumes. It is 0 in a partitioned branch, because the
+    /// partition matches the byte.
     pub(super) fn step(&self) -> usize {
-        usize::from(!self.is_fan())
+        usize::from(!self.is_partitioned())
     }
 }
 
-/// The key bytes of all slots of a branch, in order. For a fan, these are the first bytes of its blades' ranges.
+/// The key bytes of all slots of a branch, in order. For a partitioned branch, these are the first bytes of its
+/// partitions' ranges.
 #[derive(Clone, Copy)]
 pub(super) struct ByteList {
     bytes: [u8; WIDE],
@@ -114,18 +119,18 @@ impl ByteList {
     pub(super) const EMPTY: Self = ByteList { bytes: [u8::MAX; WIDE], length: 0 };
 
     /// # Panics
-    /// If there are [`WIDE`] already.
+    /// If the list already has [`WIDE`] bytes.
     pub(super) fn insert(&mut self, at: usize, byte: u8) {
-        assert!(self.length < WIDE, "a branch has at most {WIDE} ways");
+        assert!(self.length < WIDE, "a branch has at most {WIDE} children");
         self.bytes.copy_within(at..self.length, at + 1);
         self.bytes[at] = byte;
         self.length += 1;
     }
 
     /// # Panics
-    /// If there are [`WIDE`] already.
+    /// If the list already has [`WIDE`] bytes.
     pub(super) fn push(&mut self, byte: u8) {
-        assert!(self.length < WIDE, "a branch has at most {WIDE} ways");
+        assert!(self.length < WIDE, "a branch has at most {WIDE} children");
         self.bytes[self.length] = byte;
         self.length += 1;
     }

@@ -1,18 +1,18 @@
 //! Inserting a key: by replacing its value, adding a slot, or splitting an edge. `node` defines the terms.
 //!
-//! A key is added only once it is known to be absent, by a search or by the caller. So the counts are right on the way
-//! down.
+//! A key is added only once it is known to be absent, by a search or by the caller. So the key counts can be
+//! incremented during the descent.
 
 use std::mem;
 
 use super::build::{grow, own, single};
-use super::edge::{Fit, Target, edge, fit, part};
+use super::edge::{EdgeMatch, Target, edge, match_edge, take_edge};
 use super::head::{WIDE, WIDTH};
-use super::link::Kept;
-use super::node::{Branch, LEAF_TEXT, Place, Slot};
+use super::label::{equal, strip_prefix};
+use super::link::StoredValue;
+use super::node::{Branch, LEAF_LABEL_BYTES, SearchResult, Slot};
 use super::prefetch::Value;
-use super::split::{HALF, divide, gather_byte, is_indivisible};
-use super::text::{equal, strip_prefix};
+use super::split::{HALF, is_indivisible, make_room, push_down_byte};
 use super::version::{ShortStamp, Stamp, Version};
 
 /// The leaf of a key, for writing. Copies the shared nodes on the path. It may do so even for an absent key, whose
@@ -21,139 +21,149 @@ pub(super) fn own_leaf<'a, V: Value>(
     version: &mut Version<V>,
     slot: &'a mut Slot<V>,
     rest: &[u8],
-) -> Option<(&'a mut Kept<V>, &'a mut ShortStamp)> {
+) -> Option<(&'a mut StoredValue<V>, &'a mut ShortStamp)> {
     let mut slot = slot;
     let mut rest = rest;
     loop {
-        let below = strip_prefix(rest, slot.text())?;
+        let below = strip_prefix(rest, slot.label())?;
         match slot {
-            Slot::Leaf { value, born, .. } | Slot::LongLeaf { value, born, .. } => {
-                return below.is_empty().then_some((value, born));
+            Slot::Leaf { value, created, .. } | Slot::LongLeaf { value, created, .. } => {
+                return below.is_empty().then_some((value, created));
             }
             Slot::Vacant | Slot::ByteList(_) => return None,
             Slot::Branch { branch, .. } | Slot::LongBranch { branch, .. } => {
-                let index = branch.way(below)?;
+                let index = branch.child_index(below)?;
                 rest = below.get(branch.head.step()..).unwrap_or_default();
                 // Prefetch the child while this node is copied.
                 match &branch.slots()[index] {
-                    Slot::Leaf { text, .. } if !equal(text.as_slice(), rest) => return None,
+                    Slot::Leaf { label, .. } if !equal(label.as_slice(), rest) => return None,
                     Slot::Leaf { value, .. } | Slot::LongLeaf { value, .. } => value.fetch(),
                     Slot::Branch { branch: next, .. } | Slot::LongBranch { branch: next, .. } => next.node.fetch(),
                     Slot::Vacant | Slot::ByteList(_) => {}
                 }
-                slot = &mut own(version, branch).places[index];
+                slot = &mut own(version, branch).raw_slots[index];
             }
         }
     }
 }
 
 /// Gives a leaf of [`own_leaf`] another value and returns the one it had.
-pub(super) fn replace<V: Value>(version: &mut Version<V>, kept: &mut Kept<V>, born: &mut ShortStamp, value: V) -> V {
-    let old_born = mem::replace(born, version.stamp().to_born());
-    version.take_value(mem::replace(kept, Kept::new(value)), old_born)
+pub(super) fn replace<V: Value>(
+    version: &mut Version<V>,
+    kept: &mut StoredValue<V>,
+    created: &mut ShortStamp,
+    value: V,
+) -> V {
+    let old_created = mem::replace(created, version.stamp().to_short());
+    version.take_value(mem::replace(kept, StoredValue::new(value)), old_created)
 }
 
 /// Adds a key that is not there.
 pub(super) fn add<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, rest: &[u8], value: V) {
-    let leaf = Target::Leaf(Kept::new(value), version.stamp().to_born());
+    let leaf = Target::Leaf(StoredValue::new(value), version.stamp().to_short());
     if matches!(slot, Slot::Vacant) {
         *slot = edge(version.stamp(), rest, leaf);
         return;
     }
     let mut slot = slot;
     let mut rest = rest;
-    let mut in_blade = false;
+    let mut in_partition = false;
     loop {
-        match fit(slot, rest) {
-            Fit::Leaves(at) => return split(version, slot, at, rest, leaf),
-            Fit::Branch(length) => rest = &rest[length..],
+        match match_edge(slot, rest) {
+            EdgeMatch::Diverges(at) => return split(version, slot, at, rest, leaf),
+            EdgeMatch::Branch(length) => rest = &rest[length..],
         }
         let node = slot.branch_mut();
-        match approach(version, node, rest, in_blade) {
-            Approach::Add(index) => return add_leaf(version, node, index, rest, leaf),
-            Approach::Enter(index) => {
-                in_blade = node.head.is_fan();
+        match insert_step(version, node, rest, in_partition) {
+            InsertStep::Add(index) => return add_leaf(version, node, index, rest, leaf),
+            InsertStep::Enter(index) => {
+                in_partition = node.head.is_partitioned();
                 rest = &rest[node.head.step()..];
                 let node = own(version, node);
                 node.count = counted(node.count);
-                slot = &mut node.places[index];
+                slot = &mut node.raw_slots[index];
             }
         }
     }
 }
 
 /// The next step of an insertion at a branch.
-enum Approach {
+enum InsertStep {
     /// Insert the new leaf at this index.
     Add(usize),
-    /// Descend into the slot at this index: a branch, a blade, or a leaf whose edge will be split.
+    /// Descend into the slot at this index: a branch, a partition, or a leaf whose edge will be split.
     Enter(usize),
 }
 
-/// Chooses the next step for `rest`, the remaining bytes of the new key, and makes room if needed. Room in a blade is
-/// made while the insertion is still at its fan.
-fn approach<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, rest: &[u8], in_blade: bool) -> Approach {
+/// Chooses the next step for `rest`, the remaining bytes of the new key, and makes room if needed. Room in a partition
+/// is made while the insertion is still at its partitioned branch.
+fn insert_step<V: Value>(
+    version: &mut Version<V>,
+    node: &mut Branch<V>,
+    rest: &[u8],
+    in_partition: bool,
+) -> InsertStep {
     loop {
-        let to_blade = node.head.is_fan() && !rest.is_empty();
-        let index = match node.place(rest) {
-            Place::Found(index) if !to_blade => return Approach::Enter(index),
-            Place::Found(index) | Place::Missing(index) => index,
+        let to_partition = node.head.is_partitioned() && !rest.is_empty();
+        let index = match node.search(rest) {
+            SearchResult::Found(index) if !to_partition => return InsertStep::Enter(index),
+            SearchResult::Found(index) | SearchResult::Missing(index) => index,
         };
         let Some(&byte) = rest.first() else {
-            return Approach::Add(index);
+            return InsertStep::Add(index);
         };
-        let crowding = if to_blade {
-            let blade = node.slots()[index].branch().expect("a fan has blades");
-            match blade.place(rest) {
-                Place::Found(_) => Crowding::None,
-                Place::Missing(_) => crowding(blade, rest, WIDTH, is_indivisible(node, blade)),
+        let obstacle = if to_partition {
+            let partition = node.slots()[index].branch().expect("a partitioned branch has partitions");
+            match partition.search(rest) {
+                SearchResult::Found(_) => Obstacle::None,
+                SearchResult::Missing(_) => obstacle(partition, rest, WIDTH, is_indivisible(node, partition)),
             }
         } else {
-            crowding(node, rest, if in_blade { WIDTH } else { WIDE }, in_blade)
+            obstacle(node, rest, if in_partition { WIDTH } else { WIDE }, in_partition)
         };
-        match crowding {
-            Crowding::None | Crowding::Pair(_) if to_blade => return Approach::Enter(index),
-            Crowding::None => return Approach::Add(index),
-            Crowding::Pair(at) => return Approach::Enter(at),
-            Crowding::Run => gather_byte(version, node, byte),
-            Crowding::Full => divide(version, node, byte),
+        match obstacle {
+            Obstacle::None | Obstacle::Pair(_) if to_partition => return InsertStep::Enter(index),
+            Obstacle::None => return InsertStep::Add(index),
+            Obstacle::Pair(at) => return InsertStep::Enter(at),
+            Obstacle::Run => push_down_byte(version, node, byte),
+            Obstacle::Full => make_room(version, node, byte),
         }
     }
 }
 
-/// The obstacle to adding a leaf to a branch or blade.
-enum Crowding {
+/// The obstacle to adding a leaf to a branch or partition.
+enum Obstacle {
     None,
     /// The new leaf cannot form a run with the leaf at this index, so both move into a new branch.
     Pair(usize),
-    /// The new leaf cannot join the run of its byte: its text is too long, or the run is too long for a linear search.
+    /// The new leaf cannot join the run of its byte: its label is too long, or the run is too long for a linear search.
     Run,
     /// There is no room for another slot.
     Full,
 }
 
 /// Finds the obstacle to adding `rest` to a branch whose capacity is `room` slots.
-fn crowding<V>(node: &Branch<V>, rest: &[u8], room: usize, indivisible: bool) -> Crowding {
+fn obstacle<V>(node: &Branch<V>, rest: &[u8], room: usize, indivisible: bool) -> Obstacle {
     let run = node.run(rest[0]);
-    let long = rest.len() - 1 > LEAF_TEXT && !run.is_empty();
-    let few = node.ways() < WIDTH || run.len() < HALF;
-    if !long && few && node.ways() < room {
-        Crowding::None
+    let long = rest.len() - 1 > LEAF_LABEL_BYTES && !run.is_empty();
+    let few = node.fan_out() < WIDTH || run.len() < HALF;
+    if !long && few && node.fan_out() < room {
+        Obstacle::None
     } else if run.len() == 1 && (long || indivisible) {
-        Crowding::Pair(run.start)
-    } else if long || node.ways() < room {
-        Crowding::Run
+        Obstacle::Pair(run.start)
+    } else if long || node.fan_out() < room {
+        Obstacle::Run
     } else {
-        Crowding::Full
+        Obstacle::Full
     }
 }
 
 /// Splits a slot's edge after `at` bytes, where the new key diverges. A new branch holds the old target and the leaf.
 fn split<V>(version: &mut Version<V>, slot: &mut Slot<V>, at: usize, rest: &[u8], leaf: Target<V>) {
-    let mut text = Vec::new();
-    let target = part(version, mem::take(slot), &mut text);
+    let mut label = Vec::new();
+    let target = take_edge(version, mem::take(slot), &mut label);
     let stamp = version.stamp();
-    let old = cut(stamp, &text, at, target);
+    let old = cut(stamp, &label, at, target);
     let new = cut(stamp, rest, at, leaf);
     let node = match (old, new) {
         ((None, terminal), (Some(byte), slot)) | ((Some(byte), slot), (None, terminal)) => {
@@ -166,12 +176,12 @@ fn split<V>(version: &mut Version<V>, slot: &mut Slot<V>, at: usize, rest: &[u8]
         }
         ((None, _), (None, _)) => unreachable!("the key was not there"),
     };
-    *slot = edge(stamp, &text[..at], Target::Branch(node));
+    *slot = edge(stamp, &label[..at], Target::Branch(node));
 }
 
 /// The part of an edge after `at` bytes: its key byte (`None` if the edge ends there), and its slot.
-fn cut<V>(stamp: Stamp, text: &[u8], at: usize, target: Target<V>) -> (Option<u8>, Slot<V>) {
-    match text[at..].split_first() {
+fn cut<V>(stamp: Stamp, label: &[u8], at: usize, target: Target<V>) -> (Option<u8>, Slot<V>) {
+    match label[at..].split_first() {
         Some((&byte, below)) => (Some(byte), edge(stamp, below, target)),
         None => (None, edge(stamp, &[], target)),
     }

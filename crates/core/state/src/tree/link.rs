@@ -6,18 +6,18 @@
 //! In return, only the following rules keep a pointer from outliving its node, and the compiler cannot check them.
 //!
 //! # The rules
-//! These rules make the unsafe code sound. All of `tree` keeps them, and no other code can reach a link, a [`Kept`] or
-//! a slot. `version` defines versions and stamps, and decides when memory is freed.
+//! These rules make the unsafe code sound. All of `tree` keeps them, and no other code can reach a link, a
+//! [`StoredValue`] or a slot. `version` defines versions and stamps, and decides when memory is freed.
 //!
-//! 1. **Access goes through a tree.** Nodes, long texts and values are reached from the root of a borrowed
+//! 1. **Access goes through a tree.** Nodes, long labels and values are reached from the root of a borrowed
 //!    [`super::Tree`]. Nothing that a version can see is freed before the version's last tree is dropped.
 //! 2. **Only its creator changes a node.** A node carries the stamp of the version that made it. It is changed in place
 //!    only through that version's only tree, mutably borrowed, and only before the version has a child.
-//!    So no reader sees the change. A long text never changes.
+//!    So no reader sees the change. A long label never changes.
 //! 3. **Slots are copied bitwise and released once.** A version discards each item that it stops using exactly once.
 //!    The item is freed at once if that version made it. Otherwise it is listed as replaced, and freed when no
 //!    remaining version can see it.
-//! 4. **Freeing a node frees no child.** Nodes, slots and kept values have no drop code. Code that frees a whole tree
+//! 4. **Freeing a node frees no child.** Nodes, slots and stored values have no drop code. Code that frees a whole tree
 //!    must free the children itself.
 //! 5. **Leaking is safe.** A panic during an operation only leaks memory, provided that no value panics when it is
 //!    dropped. That is the only foreign code that runs there.
@@ -30,7 +30,7 @@
 //!
 //! `cargo xtask sanitize` runs the tree's tests under AddressSanitizer, which finds use after free, double frees and
 //! leaks.
-#![expect(unsafe_code, reason = "nodes without reference counts; the rules that make it sound stand above")]
+#![expect(unsafe_code, reason = "nodes without reference counts; the rules that make it sound are listed above")]
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::iter;
@@ -41,7 +41,7 @@ use std::ptr::{self, NonNull};
 use std::slice;
 use std::sync::atomic::{AtomicU32, Ordering, fence};
 
-use super::free_list::Blank;
+use super::free_list::UninitNode;
 use super::head::STRIDE;
 use super::node::{Node, Slot};
 use super::prefetch::Value;
@@ -72,9 +72,9 @@ impl<V> NodeLink<V> {
     /// # Panics
     /// If the slots do not fill the node exactly, or there are more than 255.
     #[inline(always)]
-    pub(super) fn new(mut node: Blank<V>, parts: [&[Slot<V>]; 4]) -> Self {
-        let length = u8::try_from(node.places.len()).expect("no node has more than 255 slots");
-        let mut left = &mut node.places[..];
+    pub(super) fn new(mut node: UninitNode<V>, parts: [&[Slot<V>]; 4]) -> Self {
+        let length = u8::try_from(node.raw_slots.len()).expect("no node has more than 255 slots");
+        let mut left = &mut node.raw_slots[..];
         for part in parts {
             let (room, behind) = left.split_at_mut(part.len());
             // SAFETY: `room` has the length of `part`, and is a separate allocation. Slots have no drop code, and by
@@ -132,12 +132,12 @@ impl<V> NodeLink<V> {
 
     /// Takes ownership of the node's memory, without its children. Call it once, when no version can see the node; see
     /// rules 3 and 4.
-    pub(super) fn reclaim(self) -> Blank<V> {
+    pub(super) fn reclaim(self) -> UninitNode<V> {
         // `Node` is `repr(C)`, so its layout is the same with and without `MaybeUninit`. Slots have no drop code.
-        let blank = self.node() as *mut Node<[MaybeUninit<Slot<V>>]>;
+        let uninit_node = self.node() as *mut Node<[MaybeUninit<Slot<V>>]>;
         // SAFETY: the pointer and the length are those of a box. By rule 3 this happens once, and no version is left
         // through which the node could be reached.
-        unsafe { Box::from_raw(blank) }
+        unsafe { Box::from_raw(uninit_node) }
     }
 
     /// Whether both are the very same node.
@@ -162,22 +162,22 @@ unsafe impl<V: Send + Sync> Send for NodeLink<V> {}
 // SAFETY: as for `Send`.
 unsafe impl<V: Send + Sync> Sync for NodeLink<V> {}
 
-/// A pointer to an immutable text that is too long for a slot, packed with its length into twelve bytes. The allocation
-/// starts with the stamp of the version that made it.
+/// A pointer to an immutable label that is too long for a slot, packed with its length into twelve bytes. The
+/// allocation starts with the stamp of the version that made it.
 #[derive(Clone, Copy)]
 #[repr(C, packed)]
-pub(super) struct TextLink {
+pub(super) struct LabelLink {
     start: NonNull<u8>,
     length: u32,
 }
 
-impl TextLink {
+impl LabelLink {
     /// # Panics
-    /// If there are 4 GB of text.
-    pub(super) fn new(born: ShortStamp, text: &[u8]) -> Self {
-        let length = u32::try_from(text.len()).expect("no key has 4 GB");
-        let bytes: Box<[u8]> = [&born.0[..], text].concat().into();
-        TextLink { start: NonNull::from(Box::leak(bytes)).cast(), length }
+    /// If there are 4 GB of label.
+    pub(super) fn new(created: ShortStamp, label: &[u8]) -> Self {
+        let length = u32::try_from(label.len()).expect("no key has 4 GB");
+        let bytes: Box<[u8]> = [&created.0[..], label].concat().into();
+        LabelLink { start: NonNull::from(Box::leak(bytes)).cast(), length }
     }
 
     pub(super) fn len(self) -> usize {
@@ -195,15 +195,15 @@ impl TextLink {
         ptr::slice_from_raw_parts_mut(start.as_ptr(), self.footprint())
     }
 
-    /// The stamp of the version that made it, and the text.
+    /// The stamp of the version that made it, and the label.
     fn parts(&self) -> (&[u8; size_of::<ShortStamp>()], &[u8]) {
-        // SAFETY: the pointer and the length are those of a box. By rule 1 the text is alive as long as the tree is
+        // SAFETY: the pointer and the length are those of a box. By rule 1 the label is alive as long as the tree is
         // borrowed through which this link was reached, and it never changes.
         let bytes = unsafe { &*self.bytes() };
-        bytes.split_first_chunk().expect("the stamp stands before the text")
+        bytes.split_first_chunk().expect("the stamp precedes the label")
     }
 
-    pub(super) fn born(&self) -> ShortStamp {
+    pub(super) fn created(&self) -> ShortStamp {
         ShortStamp(*self.parts().0)
     }
 
@@ -211,18 +211,18 @@ impl TextLink {
         self.parts().1
     }
 
-    /// Frees the text: once, when no version can see it, see rule 3.
+    /// Frees the label: once, when no version can see it, see rule 3.
     pub(super) fn free(self) {
         // SAFETY: the pointer and the length are those of a box. By rule 3 this happens once, and no version is left
-        // through which the text could be reached.
+        // through which the label could be reached.
         drop(unsafe { Box::from_raw(self.bytes()) });
     }
 }
 
 // SAFETY: as for `NodeLink`, and there is nothing in it but bytes.
-unsafe impl Send for TextLink {}
+unsafe impl Send for LabelLink {}
 // SAFETY: as for `Send`.
-unsafe impl Sync for TextLink {}
+unsafe impl Sync for LabelLink {}
 
 /// Prefetches a cache line.
 #[inline]
@@ -237,12 +237,12 @@ fn fetch_line(address: *const u8) {
     let _ = address;
 }
 
-/// A value in a slot. Many nodes may hold its bytes, so it is dropped only through [`Kept::into_inner`].
-pub(super) struct Kept<V>(ManuallyDrop<V>);
+/// A value in a slot. Many nodes may hold its bytes, so it is dropped only through [`StoredValue::into_inner`].
+pub(super) struct StoredValue<V>(ManuallyDrop<V>);
 
-impl<V> Kept<V> {
+impl<V> StoredValue<V> {
     pub(super) fn new(value: V) -> Self {
-        Kept(ManuallyDrop::new(value))
+        StoredValue(ManuallyDrop::new(value))
     }
 
     /// Takes ownership of the value. Call it once, when no version can see the value; see rule 3.
@@ -251,7 +251,7 @@ impl<V> Kept<V> {
     }
 }
 
-impl<V> Deref for Kept<V> {
+impl<V> Deref for StoredValue<V> {
     type Target = V;
 
     fn deref(&self) -> &V {

@@ -2,8 +2,8 @@
 
 use std::ops::Bound;
 
+use super::label::{equal, strip_prefix};
 use super::node::{Branch, Slot};
-use super::text::{equal, strip_prefix};
 
 /// Looks up `rest`, the remaining bytes of a key, in the subtree of `slot`.
 pub(super) fn find<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a V> {
@@ -26,20 +26,20 @@ pub(super) fn only_key<'a>(from: Bound<&'a [u8]>, to: Bound<&[u8]>) -> Option<&'
 }
 
 #[inline(always)]
-fn walk<'a, V>(slot: &'a Slot<V>, rest: &[u8], on_the_way: impl Fn(&Branch<V>)) -> Option<&'a V> {
+fn walk<'a, V>(slot: &'a Slot<V>, rest: &[u8], visit: impl Fn(&Branch<V>)) -> Option<&'a V> {
     let mut slot = slot;
     let mut rest = rest;
     loop {
-        let (text, branch) = match slot {
+        let (label, branch) = match slot {
             Slot::Vacant | Slot::ByteList(_) => return None,
-            Slot::Leaf { text, value, .. } => return equal(text.as_slice(), rest).then_some(&**value),
-            Slot::LongLeaf { text, value, .. } => return equal(text.as_slice(), rest).then_some(&**value),
-            Slot::Branch { text, branch } => (text.as_slice(), branch),
-            Slot::LongBranch { text, branch } => (text.as_slice(), branch),
+            Slot::Leaf { label, value, .. } => return equal(label.as_slice(), rest).then_some(&**value),
+            Slot::LongLeaf { label, value, .. } => return equal(label.as_slice(), rest).then_some(&**value),
+            Slot::Branch { label, branch } => (label.as_slice(), branch),
+            Slot::LongBranch { label, branch } => (label.as_slice(), branch),
         };
-        on_the_way(branch);
-        rest = strip_prefix(rest, text)?;
-        let index = branch.way(rest)?;
+        visit(branch);
+        rest = strip_prefix(rest, label)?;
+        let index = branch.child_index(rest)?;
         rest = rest.get(branch.head.step()..).unwrap_or_default();
         slot = &branch.slots()[index];
     }

@@ -21,8 +21,8 @@
 //!
 //! # Performance
 //! Nearly all time goes into waiting for memory (`cargo xtask bench state`). These attempts gained nothing and were
-//! taken out: fetching the end of a slot early; large pages for all memory; comparing texts without branches; slots of
-//! six words; walking the whole way once before an overwrite.
+//! taken out: fetching the end of a slot early; large pages for all memory; comparing labels without branches; slots of
+//! six words; walking the whole path once before an overwrite.
 
 mod build;
 mod bulk;
@@ -32,6 +32,7 @@ mod edge;
 mod free_list;
 mod head;
 mod insert;
+mod label;
 mod link;
 mod lookup;
 mod node;
@@ -40,7 +41,6 @@ mod range;
 mod rank;
 mod remove;
 mod split;
-mod text;
 mod version;
 mod walk;
 
@@ -80,7 +80,7 @@ impl<V> Default for Tree<V> {
 impl<V> Clone for Tree<V> {
     fn clone(&self) -> Self {
         if let Some(version) = &self.version {
-            version.hand_over();
+            version.flush();
         }
         Tree { root: self.root.bytes(), version: self.version.clone() }
     }
@@ -130,7 +130,7 @@ impl<V: Value> Tree<V> {
     pub fn same(&self, other: &Self) -> bool {
         match (self.root.branch(), other.root.branch()) {
             (Some(branch), Some(other_branch)) => {
-                branch.node.is(other_branch.node) && self.root.text() == other.root.text()
+                branch.node.is(other_branch.node) && self.root.label() == other.root.label()
             }
             _ => self.is_empty() && other.is_empty(),
         }
@@ -164,12 +164,12 @@ impl<V: Value> Tree<V> {
     /// [`Tree::insert`] of a value that is made from the current one. This saves the search of [`Tree::get`].
     pub(crate) fn insert_with(&mut self, key: &[u8], make: impl FnOnce(Option<&V>) -> V) -> Option<V> {
         let version = Version::to_write(&mut self.version);
-        let Some((kept, born)) = insert::own_leaf(version, &mut self.root, key) else {
+        let Some((kept, created)) = insert::own_leaf(version, &mut self.root, key) else {
             insert::add(version, &mut self.root, key, make(None));
             return None;
         };
         let value = make(Some(&**kept));
-        Some(insert::replace(version, kept, born, value))
+        Some(insert::replace(version, kept, created, value))
     }
 
     /// Adds a key that the caller knows to be absent. This saves the search of [`Tree::insert`].
@@ -255,7 +255,7 @@ impl<V: Value> Tree<V> {
         Diff::new(&old.root, &self.root)
     }
 
-    /// The bytes of all nodes and long texts, each allocation rounded up to 16. Shared nodes count, but memory that
+    /// The bytes of all nodes and long labels, each allocation rounded up to 16. Shared nodes count, but memory that
     /// values point to does not. O(n), for measurements.
     #[must_use]
     pub fn footprint(&self) -> usize {

@@ -1,20 +1,20 @@
 //! The layout of the radix tree, and its terms.
 //!
-//! - A [`Slot`] holds one subtree: a leaf with its value, or a branch. It also holds the *text*, the key bytes of the
-//!   edge to that subtree. So an edge can change without a copy of the shared node below it. A long text is allocated
-//!   separately, but its length stays in the slot, so that a search can continue while the text loads.
-//! - A [`Branch`] has slots that are sorted by the next key byte. Each of them is one *way*. Before them may come the
-//!   *terminal*: the leaf of the key that ends at this branch.
+//! - A [`Slot`] holds one subtree: a leaf with its value, or a branch. It also holds the *label*, the key bytes of the
+//!   edge to that subtree. So an edge can change without a copy of the shared node below it. A long label is allocated
+//!   separately, but its length stays in the slot, so that a search can continue while the label loads.
+//! - A [`Branch`] has slots that are sorted by the next key byte. These are its *children*, and their number is its
+//!   *fan-out*. Before them may come the *terminal*: the leaf of the key that ends at this branch.
 //! - The slots are stored in a [`Node`]. Their key bytes are in the [`Head`], next to the pointer to the node, so a
 //!   search picks the slot before it loads the node.
-//! - A *run* is a group of leaves with inline texts and the same key byte, sorted by text. It costs less than a branch
-//!   of their own. Any other slot is the only one for its byte.
-//! - A *wide* branch has 17 to 64 ways. Its node stores all key bytes after the slots, and its head has every fourth.
-//!   So a search loads the bytes and the few candidate slots at the same time.
-//! - A *fan* is a larger branch with two levels. Its slots lead to *blades*: branches of up to 16 slots that each cover
-//!   a range of key bytes. The fan's keys are the first bytes of these ranges. So nodes stay well filled for any keys,
-//!   and a node copy never moves more than 65 slots.
-//! - Nodes, long texts and values carry the *stamp* of the version that made them. The stamp decides whether they may
+//! - A *run* is a group of leaves with inline labels and the same key byte, sorted by label. It costs less than a
+//!   branch of their own. Any other slot is the only one for its byte.
+//! - A *wide* branch has 17 to 64 children. Its node stores all key bytes after the slots, and its head has every
+//!   fourth. So a search loads the bytes and the few candidate slots at the same time.
+//! - A *partitioned* branch is larger, and has two levels like a B-tree. Its slots lead to *partitions*: branches of up
+//!   to 16 slots that each cover a range of key bytes. The upper level holds the first bytes of these ranges. So nodes
+//!   stay well filled for any keys, and a node copy never moves more than 65 slots.
+//! - Nodes, long labels and values carry the *stamp* of the version that made them. The stamp decides whether they may
 //!   change in place, and when they are freed. `link` has the rules.
 //!
 //! Nodes have no spare capacity. Adding a slot makes a new node, as copy-on-write does anyway.
@@ -23,49 +23,49 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::head::{ByteList, Head, STRIDE, WIDE};
-use super::link::{Kept, NodeLink, TextLink};
-use super::text::{Text, equal};
+use super::label::{Label, equal};
+use super::link::{LabelLink, NodeLink, StoredValue};
 use super::version::{ShortStamp, Stamp};
 
 /// The number of slots that the byte list of a wide branch occupies.
-const LISTS: usize = 2;
+const BYTE_LIST_SLOTS: usize = 2;
 /// The number of key bytes in each slot of the byte list.
-const LISTED: usize = WIDE / LISTS;
+const BYTES_PER_SLOT: usize = WIDE / BYTE_LIST_SLOTS;
 /// The maximum length of a node: the terminal, the other slots, and the byte list.
-pub(super) const PLACES: usize = 1 + WIDE + LISTS;
-/// How many bytes of edge text a slot holds beside a value.
-pub(super) const LEAF_TEXT: usize = 16;
-/// How many bytes of edge text a slot holds beside a branch.
-pub(super) const BRANCH_TEXT: usize = 12;
+pub(super) const MAX_SLOTS: usize = 1 + WIDE + BYTE_LIST_SLOTS;
+/// How many bytes of edge label a slot holds beside a value.
+pub(super) const LEAF_LABEL_BYTES: usize = 16;
+/// How many bytes of edge label a slot holds beside a branch.
+pub(super) const BRANCH_LABEL_BYTES: usize = 12;
 
-/// One subtree, with the text of the edge that leads to it. Dropping a slot frees nothing.
+/// One subtree, with the label of the edge that leads to it. Dropping a slot frees nothing.
 #[derive(Default)]
 pub(super) enum Slot<V> {
     /// Nothing: an empty tree, or the hole that a moved subtree leaves in a node about to be dropped.
     #[default]
     Vacant,
     Leaf {
-        text: Text<LEAF_TEXT>,
-        born: ShortStamp,
-        value: Kept<V>,
+        label: Label<LEAF_LABEL_BYTES>,
+        created: ShortStamp,
+        value: StoredValue<V>,
     },
     Branch {
-        text: Text<BRANCH_TEXT>,
+        label: Label<BRANCH_LABEL_BYTES>,
         branch: Branch<V>,
     },
-    /// A leaf with more text than fits.
+    /// A leaf with more label than fits.
     LongLeaf {
-        text: TextLink,
-        born: ShortStamp,
-        value: Kept<V>,
+        label: LabelLink,
+        created: ShortStamp,
+        value: StoredValue<V>,
     },
-    /// A branch with more text than fits.
+    /// A branch with more label than fits.
     LongBranch {
-        text: TextLink,
+        label: LabelLink,
         branch: Branch<V>,
     },
     /// A part of a wide branch's byte list, which follows the real slots.
-    ByteList([u8; LISTED]),
+    ByteList([u8; BYTES_PER_SLOT]),
 }
 
 const _: () = assert!(size_of::<Slot<Arc<[u8]>>>() == 40, "a slot is five words, with values of up to two");
@@ -80,13 +80,13 @@ impl<V> Slot<V> {
         }
     }
 
-    /// The text of the edge.
-    pub(super) fn text(&self) -> &[u8] {
+    /// The label of the edge.
+    pub(super) fn label(&self) -> &[u8] {
         match self {
             Slot::Vacant | Slot::ByteList(_) => &[],
-            Slot::Leaf { text, .. } => text.as_slice(),
-            Slot::Branch { text, .. } => text.as_slice(),
-            Slot::LongLeaf { text, .. } | Slot::LongBranch { text, .. } => text.as_slice(),
+            Slot::Leaf { label, .. } => label.as_slice(),
+            Slot::Branch { label, .. } => label.as_slice(),
+            Slot::LongLeaf { label, .. } | Slot::LongBranch { label, .. } => label.as_slice(),
         }
     }
 
@@ -118,7 +118,7 @@ pub(super) struct Node<S: ?Sized> {
     pub(super) stamp: Stamp,
     /// How many keys there are in the subtree.
     pub(super) count: u32,
-    pub(super) places: S,
+    pub(super) raw_slots: S,
 }
 
 /// The key bytes of a branch, and the pointer to its slots. Copying a branch copies no slot.
@@ -137,7 +137,7 @@ impl<V> Copy for Branch<V> {}
 
 /// The result of searching a branch for a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum SearchResult {
     /// The search continues in the slot at this index.
     Found(usize),
     /// The key is absent, and its slot would be inserted at this index.
@@ -157,50 +157,51 @@ impl<V> Branch<V> {
 
     /// The slots, the terminal in front.
     pub(super) fn slots(&self) -> &[Slot<V>] {
-        let all = &self.node.places;
-        let lists = if self.head.is_wide() { LISTS } else { 0 };
+        let all = &self.node.raw_slots;
+        let lists = if self.head.is_wide() { BYTE_LIST_SLOTS } else { 0 };
         &all[..all.len() - lists]
     }
 
     /// The number of slots, not counting the terminal.
-    pub(super) fn ways(&self) -> usize {
+    pub(super) fn fan_out(&self) -> usize {
         self.slots().len() - self.head.terminals()
     }
 
     /// The key byte of the slot at index `at`, not counting the terminal.
     #[inline]
-    fn byte_of_way(&self, at: usize) -> u8 {
+    fn child_byte(&self, at: usize) -> u8 {
         if !self.head.is_wide() {
             return self.head.key(at);
         }
-        self.list_of_way(at)[at % LISTED]
+        self.byte_list_part(at)[at % BYTES_PER_SLOT]
     }
 
-    /// The part of a wide branch's byte list that has the byte of this way.
+    /// The part of a wide branch's byte list that has the key byte of the child `at`.
     #[inline]
-    fn list_of_way(&self, at: usize) -> &[u8; LISTED] {
-        let places = &self.node.places;
-        match &places[places.len() - LISTS + at / LISTED] {
+    fn byte_list_part(&self, at: usize) -> &[u8; BYTES_PER_SLOT] {
+        let raw_slots = &self.node.raw_slots;
+        match &raw_slots[raw_slots.len() - BYTE_LIST_SLOTS + at / BYTES_PER_SLOT] {
             Slot::ByteList(bytes) => bytes,
             _ => unreachable!("the byte list of a wide branch follows its slots"),
         }
     }
 
-    /// The key byte of a slot, or `None` for the terminal. In a fan, this is the first byte of the blade's range.
+    /// The key byte of a slot, or `None` for the terminal. In a partitioned branch, this is the first byte of the
+    /// partition's range.
     #[inline]
     pub(super) fn byte(&self, index: usize) -> Option<u8> {
         let at = index.checked_sub(self.head.terminals())?;
-        Some(self.byte_of_way(at))
+        Some(self.child_byte(at))
     }
 
-    /// The bytes of all slots; not for a fan.
+    /// The bytes of all slots; not for a partitioned branch.
     pub(super) fn byte_list(&self) -> ByteList {
         let mut bytes = ByteList::EMPTY;
-        (0..self.ways()).for_each(|at| bytes.push(self.byte_of_way(at)));
+        (0..self.fan_out()).for_each(|at| bytes.push(self.child_byte(at)));
         bytes
     }
 
-    /// The number of slots with a key byte below `byte`. The branch must not be a fan.
+    /// The number of slots with a key byte below `byte`. The branch must not be a partitioned branch.
     #[inline(always)]
     fn smaller(&self, byte: u8) -> usize {
         let smaller = self.head.smaller(byte);
@@ -212,84 +213,84 @@ impl<V> Branch<V> {
         // Prefetch the candidate slots while the byte list is searched.
         self.node.fetch_slots(first + 1 + self.head.terminals());
         // The list is padded with 0xff, which is never smaller.
-        let bytes = &self.list_of_way(first).as_chunks::<STRIDE>().0[first % LISTED / STRIDE];
-        first + bytes.iter().map(|&listed| usize::from(listed < byte)).sum::<usize>()
+        let bytes = &self.byte_list_part(first).as_chunks::<STRIDE>().0[first % BYTES_PER_SLOT / STRIDE];
+        first + bytes.iter().map(|&key| usize::from(key < byte)).sum::<usize>()
     }
 
     /// Searches this branch for `rest`, the remaining bytes of a key.
     ///
-    /// A leaf with an inline text matches only the exact key. Any other slot matches by its key byte.
-    pub(super) fn place(&self, rest: &[u8]) -> Place {
+    /// A leaf with an inline label matches only the exact key. Any other slot matches by its key byte.
+    pub(super) fn search(&self, rest: &[u8]) -> SearchResult {
         let Some((&byte, below)) = rest.split_first() else {
-            return if self.head.is_terminal() { Place::Found(0) } else { Place::Missing(0) };
+            return if self.head.is_terminal() { SearchResult::Found(0) } else { SearchResult::Missing(0) };
         };
-        if self.head.is_fan() {
-            return Place::Found(self.blade(byte));
+        if self.head.is_partitioned() {
+            return SearchResult::Found(self.partition_index(byte));
         }
         let mut at = self.smaller(byte);
         let mut index = at + self.head.terminals();
-        while index < self.slots().len() && self.byte_of_way(at) == byte {
+        while index < self.slots().len() && self.child_byte(at) == byte {
             match &self.slots()[index] {
-                Slot::Leaf { text, .. } => match text.as_slice().cmp(below) {
+                Slot::Leaf { label, .. } => match label.as_slice().cmp(below) {
                     Ordering::Less => {}
-                    Ordering::Equal => return Place::Found(index),
-                    Ordering::Greater => return Place::Missing(index),
+                    Ordering::Equal => return SearchResult::Found(index),
+                    Ordering::Greater => return SearchResult::Missing(index),
                 },
-                _ => return Place::Found(index),
+                _ => return SearchResult::Found(index),
             }
             at += 1;
             index += 1;
         }
-        Place::Missing(index)
+        SearchResult::Missing(index)
     }
 
-    /// The only slot that can hold `rest`, the remaining bytes of a key. The caller must still compare the slot's text:
-    /// this search skips that for the last leaf of a run, which is usually the only one.
+    /// The only slot that can hold `rest`, the remaining bytes of a key. The caller must still compare the slot's
+    /// label: this search skips that for the last leaf of a run, which is usually the only one.
     #[inline(always)]
-    pub(super) fn way(&self, rest: &[u8]) -> Option<usize> {
+    pub(super) fn child_index(&self, rest: &[u8]) -> Option<usize> {
         let Some((&byte, below)) = rest.split_first() else {
             return self.head.is_terminal().then_some(0);
         };
-        if self.head.is_fan() {
-            return Some(self.blade(byte));
+        if self.head.is_partitioned() {
+            return Some(self.partition_index(byte));
         }
-        let ways = self.ways();
+        let fan_out = self.fan_out();
         let mut at = self.smaller(byte);
-        if at == ways || self.byte_of_way(at) != byte {
+        if at == fan_out || self.child_byte(at) != byte {
             return None;
         }
-        while at + 1 < ways && self.byte_of_way(at + 1) == byte {
+        while at + 1 < fan_out && self.child_byte(at + 1) == byte {
             match &self.slots()[at + self.head.terminals()] {
-                Slot::Leaf { text, .. } if !equal(text.as_slice(), below) => at += 1,
+                Slot::Leaf { label, .. } if !equal(label.as_slice(), below) => at += 1,
                 _ => break,
             }
         }
         Some(at + self.head.terminals())
     }
 
-    /// The slot of the blade, in this fan, to which a byte belongs.
+    /// The slot of the partition, in this partitioned branch, to which a byte belongs.
     #[inline]
-    pub(super) fn blade(&self, byte: u8) -> usize {
+    pub(super) fn partition_index(&self, byte: u8) -> usize {
         let smaller = self.head.smaller(byte);
-        let begins = smaller < self.ways() && self.head.key(smaller) == byte;
+        let begins = smaller < self.fan_out() && self.head.key(smaller) == byte;
         smaller + usize::from(begins) - 1 + self.head.terminals()
     }
 
     /// The index range of the slots with this key byte.
     pub(super) fn run(&self, byte: u8) -> std::ops::Range<usize> {
         let start = self.smaller(byte);
-        let length = (start..self.ways()).take_while(|&at| self.byte_of_way(at) == byte).count();
+        let length = (start..self.fan_out()).take_while(|&at| self.child_byte(at) == byte).count();
         start + self.head.terminals()..start + length + self.head.terminals()
     }
 }
 
 /// Encodes key bytes as the byte list of a wide branch.
-pub(super) fn listing<V>(bytes: &ByteList) -> [Slot<V>; LISTS] {
-    let (lists, _) = bytes.as_array().as_chunks::<LISTED>();
+pub(super) fn byte_list_slots<V>(bytes: &ByteList) -> [Slot<V>; BYTE_LIST_SLOTS] {
+    let (lists, _) = bytes.as_array().as_chunks::<BYTES_PER_SLOT>();
     std::array::from_fn(|at| Slot::ByteList(lists[at]))
 }
 
-/// The byte list to store in a node with this head: `listing` if the branch is wide, else nothing.
-pub(super) fn listed<V>(head: Head, listing: &[Slot<V>; LISTS]) -> &[Slot<V>] {
-    if head.is_wide() { listing } else { &[] }
+/// The byte list to store in a node with this head: `byte_list_slots` if the branch is wide, else nothing.
+pub(super) fn byte_list_if_wide<V>(head: Head, byte_list_slots: &[Slot<V>; BYTE_LIST_SLOTS]) -> &[Slot<V>] {
+    if head.is_wide() { byte_list_slots } else { &[] }
 }

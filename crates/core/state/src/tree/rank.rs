@@ -3,9 +3,9 @@
 use std::cmp::Ordering;
 use std::ops::Bound;
 
+use super::label::strip_prefix;
 use super::lookup::{find, only_key};
-use super::node::{Branch, Place, Slot};
-use super::text::strip_prefix;
+use super::node::{Branch, SearchResult, Slot};
 
 /// How many keys lie between two bounds.
 pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
@@ -14,7 +14,7 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
     }
     let (root, depth) = match (from, to) {
         (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {
-            fork(root, from, to)
+            common_ancestor(root, from, to)
         }
         _ => (root, 0),
     };
@@ -35,16 +35,16 @@ pub(super) fn between<V>(root: &Slot<V>, from: Bound<&[u8]>, to: Bound<&[u8]>) -
 
 /// The deepest slot on the paths to both keys, and the length of the prefix that leads to it. No key outside that slot
 /// lies between the two.
-fn fork<'a, V>(root: &'a Slot<V>, one: &[u8], other: &[u8]) -> (&'a Slot<V>, usize) {
+fn common_ancestor<'a, V>(root: &'a Slot<V>, one: &[u8], other: &[u8]) -> (&'a Slot<V>, usize) {
     let mut slot = root;
     let mut depth = 0;
     while let Some(node) = slot.branch()
-        && let Some(one @ [_, ..]) = strip_prefix(&one[depth..], slot.text())
-        && let Some(other @ [_, ..]) = strip_prefix(&other[depth..], slot.text())
-        && let Place::Found(index) = node.place(one)
-        && node.place(other) == Place::Found(index)
+        && let Some(one @ [_, ..]) = strip_prefix(&one[depth..], slot.label())
+        && let Some(other @ [_, ..]) = strip_prefix(&other[depth..], slot.label())
+        && let SearchResult::Found(index) = node.search(one)
+        && node.search(other) == SearchResult::Found(index)
     {
-        depth += slot.text().len() + node.head.step();
+        depth += slot.label().len() + node.head.step();
         slot = &node.slots()[index];
     }
     (slot, depth)
@@ -56,22 +56,22 @@ fn rank<V>(root: &Slot<V>, key: &[u8], inclusive: bool) -> usize {
     let mut rest = key;
     let mut smaller = 0;
     loop {
-        let text = slot.text();
+        let label = slot.label();
         let Some(node) = slot.branch() else {
-            return match text.cmp(rest) {
+            return match label.cmp(rest) {
                 Ordering::Less => smaller + slot.count(),
                 Ordering::Equal if inclusive => smaller + slot.count(),
                 Ordering::Equal | Ordering::Greater => smaller,
             };
         };
-        let Some(below) = strip_prefix(rest, text) else {
+        let Some(below) = strip_prefix(rest, label) else {
             // The key diverges inside the edge, so the whole subtree is either smaller or greater.
-            return smaller + if text < rest { slot.count() } else { 0 };
+            return smaller + if label < rest { slot.count() } else { 0 };
         };
         rest = below;
-        match node.place(rest) {
-            Place::Missing(index) => return smaller + before(node, index),
-            Place::Found(index) => {
+        match node.search(rest) {
+            SearchResult::Missing(index) => return smaller + before(node, index),
+            SearchResult::Found(index) => {
                 smaller += before(node, index);
                 rest = rest.get(node.head.step()..).unwrap_or_default();
                 slot = &node.slots()[index];

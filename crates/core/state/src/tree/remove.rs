@@ -1,13 +1,13 @@
 //! Removing a key, and shrinking the nodes above it. A branch with one key byte left merges into its edge, and a small
-//! fan becomes a single node. `node` defines the terms.
+//! partitioned branch becomes a single node. `node` defines the terms.
 
 use std::mem;
 
 use super::build::{own, shrink};
-use super::edge::{Target, edge, part};
+use super::edge::{Target, edge, take_edge};
 use super::node::{Branch, Slot};
 use super::prefetch::Value;
-use super::split::{fold_if_small, gather};
+use super::split::{merge_if_small, push_down};
 use super::version::Version;
 
 /// Removes an existing key, and returns its value.
@@ -21,32 +21,32 @@ pub(super) fn remove<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, res
         let Some(node) = slot.branch() else {
             return value_of(version, mem::take(slot));
         };
-        rest = &rest[slot.text().len()..];
-        let index = way(node, rest);
-        let is_blade = node.head.is_fan() && !rest.is_empty();
-        if !is_blade && node.slots()[index].branch().is_none() {
+        rest = &rest[slot.label().len()..];
+        let index = child_index(node, rest);
+        let is_partition = node.head.is_partitioned() && !rest.is_empty();
+        if !is_partition && node.slots()[index].branch().is_none() {
             return remove_leaf(version, slot, index);
         }
-        if is_blade && ends_in_blade(&node.slots()[index], rest) {
-            return remove_from_blade(version, slot, index, rest);
+        if is_partition && ends_in_partition(&node.slots()[index], rest) {
+            return remove_from_partition(version, slot, index, rest);
         }
         let node = slot.branch_mut();
         rest = &rest[node.head.step()..];
         let node = own(version, node);
         node.count -= 1;
-        slot = &mut node.places[index];
+        slot = &mut node.raw_slots[index];
     }
 }
 
 fn value_of<V: Value>(version: &mut Version<V>, slot: Slot<V>) -> V {
-    match part(version, slot, &mut Vec::new()) {
-        Target::Leaf(value, born) => version.take_value(value, born),
+    match take_edge(version, slot, &mut Vec::new()) {
+        Target::Leaf(value, created) => version.take_value(value, created),
         Target::Branch(_) => unreachable!("the key is there and leads to a leaf"),
     }
 }
 
-fn way<V>(node: &Branch<V>, rest: &[u8]) -> usize {
-    node.way(rest).expect("the key is there")
+fn child_index<V>(node: &Branch<V>, rest: &[u8]) -> usize {
+    node.child_index(rest).expect("the key is there")
 }
 
 /// Takes a leaf out of the branch below `slot`.
@@ -62,48 +62,49 @@ fn remove_leaf<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, index: us
 fn join<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>) {
     let node = slot.branch_mut();
     let last = node.slots().len() - 1;
-    if node.head.is_fan() || node.byte(0) != node.byte(last) {
+    if node.head.is_partitioned() || node.byte(0) != node.byte(last) {
         return;
     }
     if last > 0 {
-        gather(version, node, 0..last + 1);
+        push_down(version, node, 0..last + 1);
     }
-    let mut text = Vec::new();
-    let Target::Branch(node) = part(version, mem::take(slot), &mut text) else {
+    let mut label = Vec::new();
+    let Target::Branch(node) = take_edge(version, mem::take(slot), &mut label) else {
         unreachable!("the edge ends at a branch");
     };
-    text.extend(node.byte(0));
+    label.extend(node.byte(0));
     let only = node.slots()[0].bytes();
     version.discard_branch(node);
-    let target = part(version, only, &mut text);
-    *slot = edge(version.stamp(), &text, target);
+    let target = take_edge(version, only, &mut label);
+    *slot = edge(version.stamp(), &label, target);
 }
 
-/// Whether `rest`, the remaining bytes of the key, leads to a leaf directly in this blade.
-fn ends_in_blade<V>(blade: &Slot<V>, rest: &[u8]) -> bool {
-    let blade = blade.branch().expect("a fan has blades");
-    blade.slots()[way(blade, rest)].branch().is_none()
+/// Whether `rest`, the remaining bytes of the key, leads to a leaf directly in this partition.
+fn ends_in_partition<V>(partition: &Slot<V>, rest: &[u8]) -> bool {
+    let partition = partition.branch().expect("a partitioned branch has partitions");
+    partition.slots()[child_index(partition, rest)].branch().is_none()
 }
 
-/// Removes a leaf from a blade of the fan at `slot`. Drops an empty blade, and turns a small fan into a single node.
-fn remove_from_blade<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, index: usize, rest: &[u8]) -> V {
-    let fan = slot.branch_mut();
-    let owned = own(version, fan);
+/// Removes a leaf from a partition of the partitioned branch at `slot`. Drops an empty partition, and turns a small
+/// partitioned branch into a single node.
+fn remove_from_partition<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>, index: usize, rest: &[u8]) -> V {
+    let partitioned = slot.branch_mut();
+    let owned = own(version, partitioned);
     owned.count -= 1;
-    let blade = owned.places[index].branch_mut();
-    let leaf = way(blade, rest);
-    let removed = if blade.slots().len() == 1 {
-        let blade = *blade;
-        shrink(version, fan, index);
-        let removed = blade.slots()[leaf].bytes();
-        version.discard_branch(blade);
+    let partition = owned.raw_slots[index].branch_mut();
+    let leaf = child_index(partition, rest);
+    let removed = if partition.slots().len() == 1 {
+        let partition = *partition;
+        shrink(version, partitioned, index);
+        let removed = partition.slots()[leaf].bytes();
+        version.discard_branch(partition);
         removed
     } else {
-        let removed = shrink(version, blade, leaf);
-        own(version, blade).count -= 1;
+        let removed = shrink(version, partition, leaf);
+        own(version, partition).count -= 1;
         removed
     };
-    fold_if_small(version, fan);
+    merge_if_small(version, partitioned);
     join(version, slot);
     value_of(version, removed)
 }

@@ -3,7 +3,7 @@
 //! A clone has the same *version* as its original. The first write to either starts a child version, and further writes
 //! stay in it. All versions with a common ancestor form a *lineage*, which is usually a chain.
 //!
-//! Each *item* (a node, a long text or a value) carries the stamp of the version that made it. Stamps ascend along the
+//! Each *item* (a node, a long label or a value) carries the stamp of the version that made it. Stamps ascend along the
 //! lineage. An item that version 2 made and version 5 replaced is visible to the versions 2 to 4.
 //!
 //! A version *ends* when its last tree is dropped:
@@ -12,7 +12,7 @@
 //! - With one child, it merges into the child. Items that the child replaced and only this version saw are freed.
 //! - With several children, its record stays until only one child remains.
 //!
-//! A version lists the items that it replaces without taking a lock. It *hands over* the list to the lineage when its
+//! A version lists the items that it replaces without taking a lock. It *flushes* the list to the lineage when its
 //! tree is cloned or dropped, or when the list is full. A replaced item can be freed only after that.
 
 use std::collections::BTreeMap;
@@ -21,8 +21,8 @@ use std::mem;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::free_list::{Blank, FreeList};
-use super::link::{Kept, NodeLink, TextLink};
+use super::free_list::{FreeList, UninitNode};
+use super::link::{LabelLink, NodeLink, StoredValue};
 use super::node::{Branch, Slot};
 use super::prefetch::Value;
 
@@ -44,7 +44,7 @@ impl Stamp {
         Stamp(self.0 + 1)
     }
 
-    pub(super) fn to_born(self) -> ShortStamp {
+    pub(super) fn to_short(self) -> ShortStamp {
         let [a, b, c, d, e, f, ..] = self.0.to_le_bytes();
         ShortStamp([a, b, c, d, e, f])
     }
@@ -60,26 +60,26 @@ impl ShortStamp {
 /// An item that a version replaced but did not make. Its stamp is copied here, so that sorting it causes no cache miss.
 pub(super) enum Retired<V> {
     Node(NodeLink<V>, ShortStamp),
-    Text(TextLink, ShortStamp),
-    Value(Kept<V>, ShortStamp),
+    Label(LabelLink, ShortStamp),
+    Value(StoredValue<V>, ShortStamp),
 }
 
 impl<V> Retired<V> {
-    fn born(&self) -> Stamp {
-        let (Retired::Node(_, born) | Retired::Text(_, born) | Retired::Value(_, born)) = self;
-        born.stamp()
+    fn created(&self) -> Stamp {
+        let (Retired::Node(_, created) | Retired::Label(_, created) | Retired::Value(_, created)) = self;
+        created.stamp()
     }
 
     fn free(self) {
         match self {
             Retired::Node(node, _) => drop(node.reclaim()),
-            Retired::Text(text, _) => text.free(),
+            Retired::Label(label, _) => label.free(),
             Retired::Value(value, _) => drop(value.into_inner()),
         }
     }
 }
 
-/// Items that were handed over together, with the range of their stamps.
+/// Items that were flushed together, with the range of their stamps.
 struct Batch<V> {
     oldest: Stamp,
     newest: Stamp,
@@ -88,8 +88,8 @@ struct Batch<V> {
 
 impl<V> Batch<V> {
     fn new(retired: Vec<Retired<V>>) -> Option<Self> {
-        let oldest = retired.iter().map(Retired::born).min()?;
-        let newest = retired.iter().map(Retired::born).max()?;
+        let oldest = retired.iter().map(Retired::created).min()?;
+        let newest = retired.iter().map(Retired::created).max()?;
         Some(Batch { oldest, newest, retired })
     }
 }
@@ -100,22 +100,23 @@ pub(super) struct Version<V> {
     lineage: Arc<Lineage<V>>,
     /// Whether the version has had a child. It is immutable from then on.
     continued: AtomicBool,
-    /// Locked only when a tree is cloned or dropped, or hands over. A writer has exclusive access and needs no lock.
-    notes: Mutex<Notes<V>>,
+    /// Locked only when a tree is cloned or dropped, or the version flushes. A writer has exclusive access and needs no
+    /// lock.
+    unflushed: Mutex<Unflushed<V>>,
 }
 
-/// The bookkeeping that a version has not handed over to its lineage yet.
-struct Notes<V> {
+/// The bookkeeping that a version has not flushed to its lineage yet.
+struct Unflushed<V> {
     /// Replaced items that older versions may still see.
     replaced: Vec<Retired<V>>,
     /// Free nodes for the next copies.
-    spares: FreeList<V>,
+    free_list: FreeList<V>,
 }
 
-/// The number of replaced items at which a version hands them over.
-const HANDED_OVER: usize = 4096;
+/// The number of replaced items at which a version flushes them.
+const FLUSH_THRESHOLD: usize = 4096;
 /// The maximum number of garbage items that are searched for reusable nodes under the lock.
-const LOOKED_AT: usize = 2 * HANDED_OVER;
+const MAX_SCANNED: usize = 2 * FLUSH_THRESHOLD;
 /// The number of retired items that are prefetched together before they are freed.
 const FREED_TOGETHER: usize = 32;
 
@@ -124,13 +125,13 @@ impl<V> Version<V> {
     pub(super) fn first(touch: fn(&V) -> usize) -> Self {
         let record = Record { parent: Stamp::BEFORE_ALL, children: Vec::new(), ended: false, replaced: Vec::new() };
         let versions = BTreeMap::from([(Stamp::FIRST, record)]);
-        let records = Records { newest: Stamp::FIRST, versions, spares: FreeList::default() };
+        let records = Records { newest: Stamp::FIRST, versions, free_list: FreeList::default() };
         Version::new(Stamp::FIRST, FreeList::default(), Arc::new(Lineage { records: Mutex::new(records), touch }))
     }
 
-    fn new(stamp: Stamp, spares: FreeList<V>, lineage: Arc<Lineage<V>>) -> Self {
-        let notes = Mutex::new(Notes { replaced: Vec::new(), spares });
-        Version { stamp, lineage, continued: AtomicBool::new(false), notes }
+    fn new(stamp: Stamp, free_list: FreeList<V>, lineage: Arc<Lineage<V>>) -> Self {
+        let unflushed = Mutex::new(Unflushed { replaced: Vec::new(), free_list });
+        Version { stamp, lineage, continued: AtomicBool::new(false), unflushed }
     }
 
     /// The version for a write: the current one if it has no other tree and no child, or else a new child.
@@ -162,11 +163,11 @@ impl<V> Version<V> {
     fn continued(&self) -> Self {
         let mut records = lock(&self.lineage.records);
         let stamp = records.begin(self.stamp);
-        let spares = mem::take(&mut records.spares);
+        let free_list = mem::take(&mut records.free_list);
         drop(records);
         // The reference count orders this store: a thread that becomes the only holder has seen all other releases.
         self.continued.store(true, Ordering::Relaxed);
-        Version::new(stamp, spares, Arc::clone(&self.lineage))
+        Version::new(stamp, free_list, Arc::clone(&self.lineage))
     }
 
     pub(super) fn stamp(&self) -> Stamp {
@@ -175,46 +176,46 @@ impl<V> Version<V> {
 
     /// Ends the version when its last tree, with this root, is dropped. Frees the items that no version can see.
     pub(super) fn end(self, root: Slot<V>) {
-        self.hand_over();
+        self.flush();
         let mut records = lock(&self.lineage.records);
         // Walk the nodes before the record is removed. The walk reads the stamps of older nodes, which another thread
         // may free as soon as no version can see them.
         let values = records.childless(self.stamp).map(|parent| free_made(root, parent));
         let mut garbage = records.end(self.stamp);
-        records.spares.absorb(mem::take(&mut lock(&self.notes).spares));
-        records.keep_some(&mut garbage);
+        records.free_list.absorb(mem::take(&mut lock(&self.unflushed).free_list));
+        records.recycle_nodes(&mut garbage);
         drop(records);
         drop(values);
         self.lineage.free(garbage);
     }
 
-    /// Hands the replaced items and the free nodes over to the lineage. Frees the items that no version can see.
-    pub(super) fn hand_over(&self) {
-        let mut notes = lock(&self.notes);
-        if notes.replaced.is_empty() {
+    /// Flushes the replaced items and the free nodes to the lineage. Frees the items that no version can see.
+    pub(super) fn flush(&self) {
+        let mut unflushed = lock(&self.unflushed);
+        if unflushed.replaced.is_empty() {
             return;
         }
-        let mut replaced = mem::take(&mut notes.replaced);
-        let spares = mem::take(&mut notes.spares);
-        drop(notes);
+        let mut replaced = mem::take(&mut unflushed.replaced);
+        let free_list = mem::take(&mut unflushed.free_list);
+        drop(unflushed);
         let mut records = lock(&self.lineage.records);
-        records.spares.absorb(spares);
+        records.free_list.absorb(free_list);
         let record = records.record(self.stamp);
         let parent = record.parent;
-        let mut gone = vec![replaced.extract_if(.., |retired| retired.born() > parent).collect()];
+        let mut gone = vec![replaced.extract_if(.., |retired| retired.created() > parent).collect()];
         record.replaced.extend(Batch::new(replaced));
-        records.keep_some(&mut gone);
+        records.recycle_nodes(&mut gone);
         drop(records);
         self.lineage.free(gone);
     }
 
     /// A free node of this length, if there is one.
-    pub(super) fn spare(&mut self, length: usize) -> Option<Blank<V>> {
-        self.notes().spares.take(length)
+    pub(super) fn take_free_node(&mut self, length: usize) -> Option<UninitNode<V>> {
+        self.unflushed().free_list.take(length)
     }
 
-    fn notes(&mut self) -> &mut Notes<V> {
-        self.notes.get_mut().unwrap_or_else(PoisonError::into_inner)
+    fn unflushed(&mut self) -> &mut Unflushed<V> {
+        self.unflushed.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Releases a branch's node: at once if this version made it, or else when no older version can see it.
@@ -222,57 +223,57 @@ impl<V> Version<V> {
     pub(super) fn discard_branch(&mut self, branch: Branch<V>) {
         let node = branch.node;
         if node.stamp == self.stamp {
-            self.notes().spares.give(node.reclaim());
+            self.unflushed().free_list.put(node.reclaim());
         } else {
-            self.retire(Retired::Node(node, node.stamp.to_born()));
+            self.retire(Retired::Node(node, node.stamp.to_short()));
         }
     }
 
-    /// Releases a long text, like [`Version::discard_branch`].
-    pub(super) fn discard_text(&mut self, text: TextLink) {
-        let born = text.born();
-        if born.stamp() == self.stamp { text.free() } else { self.retire(Retired::Text(text, born)) }
+    /// Releases a long label, like [`Version::discard_branch`].
+    pub(super) fn discard_label(&mut self, label: LabelLink) {
+        let created = label.created();
+        if created.stamp() == self.stamp { label.free() } else { self.retire(Retired::Label(label, created)) }
     }
 
     #[inline]
     fn retire(&mut self, retired: Retired<V>) {
-        let replaced = &mut self.notes().replaced;
+        let replaced = &mut self.unflushed().replaced;
         replaced.push(retired);
-        if replaced.len() >= HANDED_OVER {
-            self.hand_over();
-            let spares = mem::take(&mut lock(&self.lineage.records).spares);
-            self.notes().spares = spares;
+        if replaced.len() >= FLUSH_THRESHOLD {
+            self.flush();
+            let free_list = mem::take(&mut lock(&self.lineage.records).free_list);
+            self.unflushed().free_list = free_list;
         }
     }
 }
 
 impl<V: Value> Version<V> {
     /// Releases a value and returns it. Returns a clone if an older version may still see the value.
-    pub(super) fn take_value(&mut self, value: Kept<V>, born: ShortStamp) -> V {
-        if born.stamp() == self.stamp {
+    pub(super) fn take_value(&mut self, value: StoredValue<V>, created: ShortStamp) -> V {
+        if created.stamp() == self.stamp {
             return value.into_inner();
         }
         let same = V::clone(&value);
-        self.retire(Retired::Value(value, born));
+        self.retire(Retired::Value(value, created));
         same
     }
 }
 
-/// Frees the nodes and long texts below `root` that are younger than `parent`, and returns the values that are. A node
+/// Frees the nodes and long labels below `root` that are younger than `parent`, and returns the values that are. A node
 /// is never older than its children, so the walk skips old subtrees. It does not recurse.
 fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
     let mut values = Vec::new();
     let mut waiting = vec![root];
     while let Some(slot) = waiting.pop() {
-        if let Slot::LongLeaf { text, .. } | Slot::LongBranch { text, .. } = &slot
-            && text.born().stamp() > parent
+        if let Slot::LongLeaf { label, .. } | Slot::LongBranch { label, .. } = &slot
+            && label.created().stamp() > parent
         {
-            text.free();
+            label.free();
         }
         match slot {
             Slot::Vacant | Slot::ByteList(_) => {}
-            Slot::Leaf { value, born, .. } | Slot::LongLeaf { value, born, .. } => {
-                if born.stamp() > parent {
+            Slot::Leaf { value, created, .. } | Slot::LongLeaf { value, created, .. } => {
+                if created.stamp() > parent {
                     values.push(value.into_inner());
                 }
             }
@@ -303,7 +304,7 @@ impl<V> Lineage<V> {
                 for retired in left.as_slice().iter().take(FREED_TOGETHER) {
                     match retired {
                         Retired::Node(node, _) => node.fetch_start(),
-                        Retired::Text(..) => {}
+                        Retired::Label(..) => {}
                         Retired::Value(value, _) => _ = black_box((self.touch)(value)),
                     }
                 }
@@ -317,7 +318,7 @@ struct Records<V> {
     newest: Stamp,
     versions: BTreeMap<Stamp, Record<V>>,
     /// Nodes for the copies of the next version that begins.
-    spares: FreeList<V>,
+    free_list: FreeList<V>,
 }
 
 /// One version in its lineage. Invariants: children are younger, and an ended version has at least two. Each item in
@@ -383,16 +384,16 @@ impl<V> Records<V> {
     }
 
     /// Moves nodes from the garbage to the free list. The next writer waits for the lock meanwhile, so at most
-    /// [`LOOKED_AT`] items are examined. The caller frees the rest after unlocking.
-    fn keep_some(&mut self, garbage: &mut Garbage<V>) {
-        let mut looks = LOOKED_AT;
+    /// [`MAX_SCANNED`] items are examined. The caller frees the rest after unlocking.
+    fn recycle_nodes(&mut self, garbage: &mut Garbage<V>) {
+        let mut budget = MAX_SCANNED;
         for retired in garbage {
-            let rest = retired.len().saturating_sub(looks);
-            looks -= retired.len() - rest;
+            let rest = retired.len().saturating_sub(budget);
+            budget -= retired.len() - rest;
             for one in retired.split_off(rest) {
                 match one {
-                    Retired::Node(node, _) if self.spares.has_room(node.places.len()) => {
-                        self.spares.give(node.reclaim());
+                    Retired::Node(node, _) if self.free_list.has_room(node.raw_slots.len()) => {
+                        self.free_list.put(node.reclaim());
                     }
                     other => retired.push(other),
                 }
@@ -411,7 +412,7 @@ impl<V> Records<V> {
         }
         let record = self.record(child);
         record.parent = parent;
-        let mut kept = sift(mem::take(&mut record.replaced), parent, garbage);
+        let mut kept = retain_visible(mem::take(&mut record.replaced), parent, garbage);
         let mut inherited = replaced;
         if kept.len() > inherited.len() {
             mem::swap(&mut kept, &mut inherited);
@@ -422,7 +423,7 @@ impl<V> Records<V> {
 }
 
 /// Keeps the items made by `parent` or earlier, and moves the rest to the garbage. Most batches need no splitting.
-fn sift<V>(batches: Vec<Batch<V>>, parent: Stamp, garbage: &mut Garbage<V>) -> Vec<Batch<V>> {
+fn retain_visible<V>(batches: Vec<Batch<V>>, parent: Stamp, garbage: &mut Garbage<V>) -> Vec<Batch<V>> {
     let mut kept = Vec::with_capacity(batches.len());
     for mut batch in batches {
         if batch.oldest > parent {
@@ -430,7 +431,7 @@ fn sift<V>(batches: Vec<Batch<V>>, parent: Stamp, garbage: &mut Garbage<V>) -> V
         } else if batch.newest <= parent {
             kept.push(batch);
         } else {
-            garbage.push(batch.retired.extract_if(.., |retired| retired.born() > parent).collect());
+            garbage.push(batch.retired.extract_if(.., |retired| retired.created() > parent).collect());
             kept.extend(Batch::new(batch.retired));
         }
     }
@@ -439,23 +440,26 @@ fn sift<V>(batches: Vec<Batch<V>>, parent: Stamp, garbage: &mut Garbage<V>) -> V
 
 #[cfg(test)]
 mod tests {
-    use super::super::build::blank;
+    use super::super::build::uninit_node;
     use super::*;
 
     #[test]
     fn the_search_of_garbage_under_the_lock_is_bounded() {
         let version = Version::first(u64::touch);
-        let node = || NodeLink::new(blank(1), [&[Slot::Vacant], &[], &[], &[]]);
-        let batch = || (0..HANDED_OVER).map(|_| Retired::Node(node(), Stamp::FIRST.to_born())).collect();
+        let node = || NodeLink::new(uninit_node(1), [&[Slot::Vacant], &[], &[], &[]]);
+        let batch = || (0..FLUSH_THRESHOLD).map(|_| Retired::Node(node(), Stamp::FIRST.to_short())).collect();
         let mut garbage: Garbage<u64> = (0..100).map(|_| batch()).collect();
         let mut records = lock(&version.lineage.records);
-        records.keep_some(&mut garbage);
-        assert!(records.spares.take(1).is_some(), "some are there for the next copies");
+        records.recycle_nodes(&mut garbage);
+        assert!(records.free_list.take(1).is_some(), "some are there for the next copies");
         drop(records);
         let left: usize = garbage.iter().map(Vec::len).sum();
-        assert!((100 * HANDED_OVER - LOOKED_AT..100 * HANDED_OVER).contains(&left), "{left} are still to be freed");
-        let untouched = garbage.iter().rev().take_while(|batch| batch.len() == HANDED_OVER).count();
-        assert!(untouched >= 100 - LOOKED_AT.div_ceil(HANDED_OVER));
+        assert!(
+            (100 * FLUSH_THRESHOLD - MAX_SCANNED..100 * FLUSH_THRESHOLD).contains(&left),
+            "{left} are still to be freed"
+        );
+        let untouched = garbage.iter().rev().take_while(|batch| batch.len() == FLUSH_THRESHOLD).count();
+        assert!(untouched >= 100 - MAX_SCANNED.div_ceil(FLUSH_THRESHOLD));
         garbage.into_iter().flatten().for_each(Retired::free);
     }
 }

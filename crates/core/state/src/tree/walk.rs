@@ -3,9 +3,9 @@
 
 use std::ptr;
 
-use super::node::{Branch, Place, Slot};
+use super::label::common;
+use super::node::{Branch, SearchResult, Slot};
 use super::prefetch::{Value, touch};
-use super::text::common;
 
 /// Initial capacities, so that most walks allocate their frames and their key once.
 const USUAL_FRAMES: usize = 12;
@@ -111,7 +111,7 @@ impl<'a, V: Value> Walk<'a, V> {
         while let Some(frame) = self.frames.last_mut() {
             if frame.index + 1 < frame.node.slots().len() {
                 frame.index += 1;
-                return self.turn();
+                return self.enter_frame_slot();
             }
             self.frames.pop();
         }
@@ -123,7 +123,7 @@ impl<'a, V: Value> Walk<'a, V> {
         while let Some(frame) = self.frames.last_mut() {
             if frame.index > 0 {
                 frame.index -= 1;
-                return self.turn();
+                return self.enter_frame_slot();
             }
             self.frames.pop();
         }
@@ -151,12 +151,12 @@ impl<'a, V: Value> Walk<'a, V> {
     /// Moves to the next leaf, and prefetches the children of each branch that it enters.
     pub(super) fn next(&mut self) {
         if let Some(frame) = self.frames.last_mut()
-            && let Some(slot @ Slot::Leaf { text, value, .. }) = frame.node.slots().get(frame.index + 1)
+            && let Some(slot @ Slot::Leaf { label, value, .. }) = frame.node.slots().get(frame.index + 1)
         {
             frame.index += 1;
             self.key.truncate(frame.depth);
             self.key.extend(frame.node.byte(frame.index));
-            text.append_to(&mut self.key);
+            label.append_to(&mut self.key);
             self.here = Some(Here::Leaf(slot, value));
             return;
         }
@@ -182,9 +182,9 @@ impl<'a, V: Value> Walk<'a, V> {
         }
         match self.frames.pop() {
             Some(mut frame) => {
-                // A fan has the same depth as its blades, and the key may be in another blade.
-                if let Some(fan) = self.frames.pop_if(|above| above.depth == frame.depth) {
-                    frame = fan;
+                // A partitioned branch has the same depth as its partitions, and the key may be in another partition.
+                if let Some(partitioned) = self.frames.pop_if(|above| above.depth == frame.depth) {
+                    frame = partitioned;
                 }
                 self.key.truncate(frame.depth);
                 self.here = Some(Here::Branch(frame.node));
@@ -207,13 +207,13 @@ impl<'a, V: Value> Walk<'a, V> {
                     }
                     return;
                 }
-                Some(Here::Branch(node)) => match node.place(&key[at..]) {
-                    Place::Found(index) => self.enter(node, index),
-                    Place::Missing(index) if index < node.slots().len() => {
+                Some(Here::Branch(node)) => match node.search(&key[at..]) {
+                    SearchResult::Found(index) => self.enter(node, index),
+                    SearchResult::Missing(index) if index < node.slots().len() => {
                         self.enter(node, index);
                         return self.first();
                     }
-                    Place::Missing(_) => return self.next(),
+                    SearchResult::Missing(_) => return self.next(),
                 },
             }
         }
@@ -234,34 +234,36 @@ impl<'a, V: Value> Walk<'a, V> {
     fn restart(&mut self) {
         self.frames.clear();
         self.key.clear();
-        self.stand(self.root);
+        self.set_current(self.root);
     }
 
     /// Moves into a slot of the current branch.
     fn enter(&mut self, node: &'a Branch<V>, index: usize) {
         self.frames.push(Frame { node, index, depth: self.key.len() });
-        self.turn();
+        self.enter_frame_slot();
     }
 
     /// Goes into the slot that the last frame names.
-    fn turn(&mut self) {
+    fn enter_frame_slot(&mut self) {
         let Some(frame) = self.frames.last() else {
             return;
         };
         self.key.truncate(frame.depth);
-        if !frame.node.head.is_fan() {
+        if !frame.node.head.is_partitioned() {
             self.key.extend(frame.node.byte(frame.index));
         }
-        self.stand(&frame.node.slots()[frame.index]);
+        self.set_current(&frame.node.slots()[frame.index]);
     }
 
-    /// Makes `slot` the current slot, and appends its text to the key.
-    fn stand(&mut self, slot: &'a Slot<V>) {
+    /// Makes `slot` the current slot, and appends its label to the key.
+    fn set_current(&mut self, slot: &'a Slot<V>) {
         match slot {
             Slot::Vacant | Slot::ByteList(_) => {}
-            Slot::Leaf { text, .. } => text.append_to(&mut self.key),
-            Slot::Branch { text, .. } => text.append_to(&mut self.key),
-            Slot::LongLeaf { text, .. } | Slot::LongBranch { text, .. } => self.key.extend_from_slice(text.as_slice()),
+            Slot::Leaf { label, .. } => label.append_to(&mut self.key),
+            Slot::Branch { label, .. } => label.append_to(&mut self.key),
+            Slot::LongLeaf { label, .. } | Slot::LongBranch { label, .. } => {
+                self.key.extend_from_slice(label.as_slice())
+            }
         }
         self.here = match slot {
             Slot::Vacant | Slot::ByteList(_) => None,

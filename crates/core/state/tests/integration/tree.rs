@@ -19,7 +19,7 @@ enum Operation {
     /// Removes the key at this relative position, in units of 1/65536.
     RemoveAt(u16),
     /// Inserts or removes keys with consecutive last bytes: prefix, first byte, count, and whether to insert.
-    Crowd(Vec<u8>, u8, u8, bool),
+    Bulk(Vec<u8>, u8, u8, bool),
     /// Takes a snapshot.
     Hold,
     /// Compares a snapshot with its oracle, checks its `diff` with the current tree, and drops it.
@@ -36,9 +36,9 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         // Short keys that are prefixes of each other.
         4 => vec(byte.clone(), 0..7),
-        // Every byte below a few prefixes, so that branches become fans and flat again.
+        // Every byte below a few prefixes, so that branches are partitioned and merged again.
         4 => (0usize..3, any::<u8>(), vec(byte.clone(), 0..2))
-            .prop_map(|(depth, way, end)| [vec![b'f'; depth], vec![way], end].concat()),
+            .prop_map(|(depth, child_byte, end)| [vec![b'f'; depth], vec![child_byte], end].concat()),
         // Common prefixes with lengths around the inline limits of slots, and far beyond.
         3 => (prop_oneof![0usize..25, 205usize..240, 420usize..460], vec(byte.clone(), 0..3))
             .prop_map(|(length, end)| [vec![b'p'; length], end].concat()),
@@ -59,7 +59,7 @@ fn operation() -> impl Strategy<Value = Operation> {
         2 => key().prop_map(Operation::Remove),
         6 => any::<u16>().prop_map(Operation::RemoveAt),
         1 => (vec(Just(b'f'), 0..3), any::<u8>(), any::<u8>(), any::<bool>())
-            .prop_map(|(prefix, first, count, comes)| Operation::Crowd(prefix, first, count, comes)),
+            .prop_map(|(prefix, first, count, is_insert)| Operation::Bulk(prefix, first, count, is_insert)),
         1 => Just(Operation::Hold),
         1 => any::<u16>().prop_map(Operation::Drop),
         1 => any::<u16>().prop_map(Operation::Return),
@@ -96,10 +96,10 @@ impl Pair {
                     self.remove(&key);
                 }
             }
-            Operation::Crowd(prefix, first, count, comes) => {
+            Operation::Bulk(prefix, first, count, is_insert) => {
                 for byte in (0..count).map(|step| first.wrapping_add(step)) {
                     let key = [&prefix[..], &[byte]].concat();
-                    if comes {
+                    if is_insert {
                         let value = u32::from(byte);
                         assert_eq!(self.tree.insert(&key, value), self.oracle.insert(key, value));
                     } else {
@@ -282,7 +282,7 @@ proptest! {
     }
 
     #[test]
-    fn loads_in_bulk_what_inserting_makes(entries in proptest::collection::btree_map(key(), any::<u32>(), 0..300)) {
+    fn bulk_loading_equals_inserting(entries in proptest::collection::btree_map(key(), any::<u32>(), 0..300)) {
         let loaded = Tree::from_sorted(entries.iter().map(|(key, value)| (key, *value)))
             .expect("the keys ascend");
         let oracle = entries.into_iter().collect();

@@ -16,7 +16,7 @@ const DEEP: usize = 8 * 1024;
 /// A stack size in bytes that is too small for one frame per level.
 const SHALLOW_STACK: usize = 16 * DEEP;
 
-/// Every prefix of a long key is a key, and at every byte another key parts from it.
+/// Every prefix of a long key is a key, and at every byte another key diverges from it.
 fn deep(depth: usize) -> Tree<usize> {
     let mut tree = Tree::new();
     let mut key = Vec::new();
@@ -65,7 +65,7 @@ fn a_tree_as_deep_as_its_keys_are_long_needs_no_deep_stack() {
 }
 
 #[test]
-fn the_invariants_hold_in_a_deep_tree_and_in_what_removal_leaves_of_it() {
+fn a_deep_tree_keeps_its_invariants_during_removals() {
     let depth = DEEP / 8;
     let mut tree = deep(depth);
     tree.check();
@@ -92,7 +92,7 @@ fn a_single_long_key_is_an_edge() {
     assert_eq!(tree.len(), 1);
 }
 
-/// All keys of up to two bytes, in and out again in an order that visits the bytes far apart from each other.
+/// Inserts and removes all 256 children of one branch, in a scrambled order.
 #[test]
 fn branches_of_every_width_up_to_all_bytes() {
     let bytes: Vec<u8> = (0..=255u8).map(|step| step.wrapping_mul(91)).collect();
@@ -159,8 +159,8 @@ fn unshared_nodes_are_changed_in_place_and_clones_share() {
     // One node on each level was copied. So only the values in the changed value's node have new addresses.
     let copied = (0..10_000u32)
         .filter(|key| {
-            let value = tree.get(&key.to_be_bytes()).expect("it is there");
-            !std::ptr::eq(value, snapshot.get(&key.to_be_bytes()).expect("it is there"))
+            let value = tree.get(&key.to_be_bytes()).expect("the key exists");
+            !std::ptr::eq(value, snapshot.get(&key.to_be_bytes()).expect("the key exists"))
         })
         .count();
     assert!((1..=64).contains(&copied), "copied {copied} values");
@@ -196,9 +196,9 @@ fn snapshots_are_read_and_dropped_on_other_threads() {
 /// Covers branch widths and run lengths around each limit. Each tree is bulk-loaded, also built by insertions, and
 /// emptied.
 #[test]
-fn loaded_trees_are_like_grown_ones_at_every_width() {
+fn bulk_loading_equals_inserting_at_every_width() {
     let mut trees = 0;
-    for ways in [1, 2, 15, 16, 17, 18, 63, 64, 65, 255, 256] {
+    for fan_out in [1, 2, 15, 16, 17, 18, 63, 64, 65, 255, 256] {
         for (run, terminal) in [1, 2, 7, 8, 9, 16, 17].into_iter().flat_map(|run| [(run, false), (run, true)]) {
             let leaf = |number: usize| {
                 let byte = number / run;
@@ -206,11 +206,11 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
                 [b"k".as_slice(), &[u8::try_from(byte).unwrap()], &b"abcdefghijklmnopq"[end..=end]].concat()
             };
             let mut keys: Vec<Vec<u8>> = terminal.then(|| b"k".to_vec()).into_iter().collect();
-            keys.extend((0..ways * run).map(leaf));
+            keys.extend((0..fan_out * run).map(leaf));
             let mut loaded = Tree::from_sorted(keys.iter().map(|key| (key, key.len()))).unwrap();
             loaded.check();
             let mut grown = Tree::new();
-            // A step that has no factor in common with any of these numbers visits all of them.
+            // 7919 is coprime to the number of keys, so this order visits each key once.
             let scrambled = (0..keys.len()).map(|step| &keys[step * 7919 % keys.len()]);
             for key in scrambled.clone() {
                 assert_eq!(grown.insert(key, key.len()), None);
@@ -236,9 +236,10 @@ fn loaded_trees_are_like_grown_ones_at_every_width() {
     assert_eq!(trees, 154);
 }
 
-/// Inserts and removes many short keys, so that fans fill up, are rebuilt, and become single nodes again.
+/// Inserts and removes many short keys, so that partitioned branches fill up, are rebuilt, and become single nodes
+/// again.
 #[test]
-fn crowds_come_and_go() {
+fn branches_split_and_merge_under_random_writes() {
     for (seed, bytes, longest) in [(1u64, 256, 2), (2, 256, 3), (3, 40, 4), (4, 3, 12), (5, 256, 1)] {
         let mut random = Random::new(seed);
         let mut below = |limit: usize| random.index(limit);
@@ -251,7 +252,7 @@ fn crowds_come_and_go() {
             if below(16) == 0 {
                 key.extend([0; 30]);
             }
-            // The crowd grows for a while, then shrinks.
+            // The tree grows for a while, then shrinks.
             if below(10_000) > step % 10_000 {
                 assert_eq!(tree.insert(&key, step), oracle.insert(key, step));
             } else if let Some((found, _)) = oracle.range(key..).next() {
@@ -292,7 +293,7 @@ fn the_children_of_a_directory_are_listed_by_seeking_from_one_to_the_next() {
         let name = String::from_utf8(key[b"/dir/".len()..].to_vec()).expect("names are text");
         let behind = [key, b"0"].concat();
         found.push(name);
-        // "0" is the byte behind "/".
+        // "0" is the byte after "/".
         entries.seek(&behind);
     }
     assert_eq!((found.as_slice(), taken), (children.map(String::from).as_slice(), children.len()));
@@ -368,7 +369,7 @@ fn all_is_freed_by_the_thread_that_has_the_last_reference() {
     });
     drop(tree);
     drop(published);
-    assert!(drops.lock().expect("no thread panics").is_empty(), "letting go frees nothing");
+    assert!(drops.lock().expect("no thread panics").is_empty(), "dropping a shared root frees nothing");
     go.send(()).expect("the thread waits");
     let freer = freer.join().expect("dropping does not panic");
     assert_eq!(*drops.lock().expect("no thread panics"), HashMap::from([(freer, KEYS as usize)]));

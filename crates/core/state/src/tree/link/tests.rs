@@ -5,7 +5,7 @@ use std::thread;
 use super::Shared;
 
 #[test]
-fn shared_bytes_are_what_they_were_made_of() {
+fn shared_bytes_round_trip() {
     for length in [0, 1, 2, 3, 4, 100, 253, 254, 255, 256, 1000, 70_000] {
         let bytes: Vec<u8> = (0..length).map(|at| u8::try_from(at % 251).expect("below 251")).collect();
         let shared = Shared::from(&bytes[..]);

@@ -1,5 +1,5 @@
-//! Imports into a running state. To *place* a row is to store it with the revisions and the version that it had in
-//! another system. To *withdraw* a row is to remove it again.
+//! Imports into a running state. [`Transaction::place`] stores a row with the revisions and the version that it had in
+//! another system. [`Transaction::withdraw`] removes a row.
 //!
 //! Neither enters the feed or the history, so clients must not use the table during an import. The last transaction
 //! claims a revision and compacts up to it. A table that was in use is also compacted before the import.
@@ -26,7 +26,7 @@ impl Transaction<'_> {
         value: &[u8],
         numbers: RowNumbers,
     ) -> Result<bool, ImportError> {
-        let numbers = self.state.placeable(table, key, value, numbers, self.state.revision())?;
+        let numbers = self.state.validate_import(table, key, value, numbers, self.state.revision())?;
         let bytes = key.len() + value.len();
         if bytes > self.state.max_row_bytes() {
             return Err(ImportError::NeedsUpgrade(bytes));
@@ -37,11 +37,11 @@ impl Transaction<'_> {
         }
         self.open();
         self.delta.place(table, key, value, numbers);
-        self.state.edit_place(table, key, value, numbers);
+        self.state.edit_import(table, key, value, numbers);
         Ok(true)
     }
 
-    /// Deletes a row that was placed. Returns whether it was there.
+    /// Deletes a row during an import. Returns whether the row existed.
     ///
     /// # Panics
     /// If the table was not declared.
@@ -86,8 +86,8 @@ impl RowNumbers {
 }
 
 impl State {
-    /// Validates a row for placing at `revision`, and returns the numbers that it will have.
-    pub(crate) fn placeable(
+    /// Validates a row for an import at `revision`, and returns the numbers that it will have.
+    pub(crate) fn validate_import(
         &self,
         table: TableId,
         key: &[u8],

@@ -1,30 +1,30 @@
-//! The short edge texts that are stored inline in slots, and fast comparisons of byte strings.
+//! The short edge labels that are stored inline in slots, and fast comparisons of byte strings.
 
-/// At most `N` bytes, in place.
+/// At most `N` bytes, stored inline.
 #[derive(Clone, Copy)]
-pub(super) struct Text<const N: usize> {
+pub(super) struct Label<const N: usize> {
     length: u8,
     bytes: [u8; N],
 }
 
-impl<const N: usize> Text<N> {
-    pub(super) const EMPTY: Self = Text { length: 0, bytes: [0; N] };
+impl<const N: usize> Label<N> {
+    pub(super) const EMPTY: Self = Label { length: 0, bytes: [0; N] };
 
     /// # Panics
     /// If there are more than `N` bytes.
-    pub(super) fn new(text: &[u8]) -> Self {
-        assert!(text.len() <= N, "the text must fit in place");
+    pub(super) fn new(label: &[u8]) -> Self {
+        assert!(label.len() <= N, "the label must fit inline");
         let mut bytes = [0; N];
-        bytes[..text.len()].copy_from_slice(text);
-        let length = u8::try_from(text.len()).expect("no text in place is longer than 255 bytes");
-        Text { length, bytes }
+        bytes[..label.len()].copy_from_slice(label);
+        let length = u8::try_from(label.len()).expect("no inline label is longer than 255 bytes");
+        Label { length, bytes }
     }
 
     pub(super) fn as_slice(&self) -> &[u8] {
         &self.bytes[..usize::from(self.length)]
     }
 
-    /// Appends the text to a key. Copying all `N` bytes and truncating avoids a call of `memcpy`.
+    /// Appends the label to a key. Copying all `N` bytes and truncating avoids a call of `memcpy`.
     pub(super) fn append_to(&self, key: &mut Vec<u8>) {
         let end = key.len() + self.len();
         key.extend_from_slice(&self.bytes);
@@ -36,11 +36,11 @@ impl<const N: usize> Text<N> {
     }
 }
 
-/// Strips the prefix `text` from `rest`. `None` if it is not a prefix.
+/// Strips the prefix `label` from `rest`. `None` if it is not a prefix.
 #[inline]
-pub(super) fn strip_prefix<'a>(rest: &'a [u8], text: &[u8]) -> Option<&'a [u8]> {
-    let (beginning, left) = rest.split_at_checked(text.len())?;
-    equal(beginning, text).then_some(left)
+pub(super) fn strip_prefix<'a>(rest: &'a [u8], label: &[u8]) -> Option<&'a [u8]> {
+    let (beginning, left) = rest.split_at_checked(label.len())?;
+    equal(beginning, label).then_some(left)
 }
 
 /// Whether two strings are equal. Those that fit into a slot are compared by words that may overlap, without a call.
@@ -85,7 +85,7 @@ pub(super) fn common(one: &[u8], other: &[u8]) -> usize {
 mod tests {
     use super::{common, equal, strip_prefix};
 
-    /// Every length around the limits of words, and every place where two strings may differ.
+    /// Every length around the limits of words, and every offset at which two strings may differ.
     #[test]
     fn comparing_words_equals_comparing_bytes() {
         let one: Vec<u8> = (0..40).collect();

@@ -1,4 +1,4 @@
-//! Rows that are placed one after another become a state like any other, on all members.
+//! Imported rows give the same valid state on the leader, on a follower and in a snapshot.
 
 use crate::{ImportError, LeaseId, RowNumbers, State, Transaction};
 
@@ -29,39 +29,39 @@ impl Pair {
         }
         leader.check();
         assert_same(leader, follower);
-        let restored = State::restore(&SPECS, leader.snapshot()).expect("it is a state like any other");
+        let restored = State::restore(&SPECS, leader.snapshot()).expect("the snapshot is valid");
         assert_same(leader, &restored);
         written
     }
 }
 
 #[test]
-fn placed_rows_keep_their_numbers_and_changes_go_on_behind_them() {
+fn imported_rows_keep_their_numbers_and_later_writes_continue_them() {
     let mut pair = Pair::new();
     let placed = pair.write(|transaction| {
-        transaction.advance(100).expect("it is ahead");
-        // Its lease comes with the last transaction.
-        let first = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("it is a row");
-        let again = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("it is a row");
-        transaction.place(KEPT, b"a", b"", numbers(1, 100, 1, LeaseId::NONE)).expect("it is a row");
-        transaction.place(EVENTS, b"c", b"", numbers(4, 4, 1, LeaseId::NONE)).expect("it is a row");
+        transaction.advance(100).expect("the revision is ahead");
+        // The last transaction grants this row's lease.
+        let first = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
+        let again = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
+        transaction.place(KEPT, b"a", b"", numbers(1, 100, 1, LeaseId::NONE)).expect("the row is valid");
+        transaction.place(EVENTS, b"c", b"", numbers(4, 4, 1, LeaseId::NONE)).expect("the row is valid");
         (first, again)
     });
     assert_eq!(placed, (true, false));
     pair.write(|transaction| {
         transaction.advance(100).expect("it is there already");
-        transaction.place(KEPT, b"b", b"later", numbers(3, 95, 13, LEASE)).expect("it takes the place of the other");
+        transaction.place(KEPT, b"b", b"later", numbers(3, 95, 13, LEASE)).expect("the row replaces the earlier one");
         assert!(transaction.withdraw(EVENTS, b"c") && !transaction.withdraw(EVENTS, b"c"));
     });
     assert_eq!((pair.0.revision(), pair.0.changes(0).expect("nothing is compacted").count()), (100, 0));
     pair.write(|transaction| {
         transaction.grant(LEASE, 5_000, 2);
         let revision = transaction.revision();
-        transaction.compact(revision).expect("it is the newest");
+        transaction.compact(revision).expect("the revision is the newest");
     });
     assert_eq!((pair.0.compacted(), pair.0.lease_row_count(LEASE)), (101, 1));
 
-    // The first ordinary writes see the placed rows as their previous versions.
+    // The first ordinary writes see the imported rows as their previous versions.
     pair.write(|transaction| {
         transaction.put(KEPT, b"a", b"next", LeaseId::NONE);
         transaction.delete(KEPT, b"b");
@@ -73,24 +73,25 @@ fn placed_rows_keep_their_numbers_and_changes_go_on_behind_them() {
 }
 
 #[test]
-fn a_step_forward_is_a_revision_and_never_goes_back() {
+fn advance_only_raises_the_revision() {
     let mut pair = Pair::new();
     for (wanted, reached) in [(2, 2), (2, 2), (9, 9), (3, 9), (10, 10)] {
-        pair.write(|transaction| transaction.advance(wanted).expect("it is no end"));
+        pair.write(|transaction| transaction.advance(wanted).expect("the revision is below the limit"));
         assert_eq!(pair.0.revision(), reached, "{wanted}");
     }
-    let refused = pair.write(|transaction| transaction.advance(u64::MAX).expect_err("none would be left"));
+    let refused = pair.write(|transaction| transaction.advance(u64::MAX).expect_err("the revision is above the limit"));
     assert_eq!(refused, ImportError::Revision { newest: u64::MAX, revision: 1 << 62 });
 }
 
 #[test]
 fn an_invalid_row_is_refused_and_changes_nothing() {
     let mut pair = Pair::new();
-    pair.write(|transaction| transaction.advance(5).expect("it is ahead"));
+    pair.write(|transaction| transaction.advance(5).expect("the revision is ahead"));
     let before = pair.0.hash();
     for (created, modified, version) in [(0, 5, 1), (4, 3, 1), (2, 5, 0), (2, 5, u64::MAX)] {
         let numbers = numbers(created, modified, version, LeaseId::NONE);
-        let refused = pair.write(|transaction| transaction.place(KEPT, b"a", b"", numbers).expect_err("it is no row"));
+        let refused =
+            pair.write(|transaction| transaction.place(KEPT, b"a", b"", numbers).expect_err("the row is invalid"));
         assert_eq!(refused, ImportError::Numbers { created, modified, version });
     }
     let late = numbers(2, 6, 1, LeaseId::NONE);
@@ -100,7 +101,7 @@ fn an_invalid_row_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn compacted_versions_are_not_taken_for_those_of_placed_rows() {
+fn an_import_hides_compacted_versions() {
     fn write(state: &mut State, write: impl FnOnce(&mut Transaction<'_>)) {
         let mut transaction = state.begin(5);
         write(&mut transaction);
@@ -115,15 +116,16 @@ fn compacted_versions_are_not_taken_for_those_of_placed_rows() {
     }
     write(&mut state, |transaction| {
         let revision = transaction.revision();
-        transaction.compact(revision).expect("it is the newest");
+        transaction.compact(revision).expect("the revision is the newest");
         transaction.withdraw(KEPT, b"gone");
-        transaction.place(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("it is a row");
+        transaction.place(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("the row is valid");
     });
-    let placed_at = state.revision();
+    let imported_at = state.revision();
     write(&mut state, |transaction| transaction.put(KEPT, b"kept", b"later", LeaseId::NONE));
     for _before_and_after_reclaiming in 0..2 {
-        let value =
-            |key: &[u8]| state.get_at(KEPT, key, placed_at).expect("it is kept").map(|row| row.value().to_vec());
+        let value = |key: &[u8]| {
+            state.get_at(KEPT, key, imported_at).expect("the revision is not compacted").map(|row| row.value().to_vec())
+        };
         assert_eq!([value(b"gone"), value(b"kept")], [None, Some(b"1".to_vec())]);
         state.reclaim(usize::MAX);
     }
