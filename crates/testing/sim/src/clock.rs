@@ -62,7 +62,7 @@ impl VirtualClock {
 
     /// Sets the speed, in microseconds per true second.
     pub fn set_speed(&mut self, at: u64, speed: u64) {
-        assert!(speed > 0, "a clock that stands still is frozen, not slow");
+        assert!(speed > 0, "the speed must be positive; use `freeze` to stop a clock");
         self.anchor = (at, self.monotonic(at));
         self.speed = speed;
     }
@@ -79,7 +79,7 @@ impl VirtualClock {
         self.frozen = false;
     }
 
-    /// The monotonic clock jumps ahead, as it does when a virtual machine was moved.
+    /// Moves the monotonic clock ahead, as the migration of a virtual machine does.
     pub fn jump(&mut self, at: u64, nanoseconds: u64) {
         self.anchor = (at, self.monotonic(at).saturating_add(nanoseconds));
     }

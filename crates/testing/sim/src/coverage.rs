@@ -32,18 +32,18 @@ pub struct Coverage {
 /// The events that must occur in each large campaign. A campaign without one of them has left that path untested.
 const ESSENTIAL: &[&str] = &[
     "damage found by the scrub",
-    "damaged segments let go",
-    "deaths during a write",
+    "damaged segments purged",
+    "crashes during a write",
     "decisions in the background",
     "disks found full",
-    "disks that ended whole",
-    "disks with room again",
+    "disks intact at the end",
+    "disks with free space again",
     "elections won",
-    "entries decided",
+    "entries committed",
     "entries overwritten",
     "leases expired",
     "log failures",
-    "messages that waited for the way back",
+    "messages buffered during a handshake",
     "reads answered",
     "reads of the log for peers",
     "reads of the log to apply",
@@ -58,7 +58,7 @@ const ESSENTIAL: &[&str] = &[
     "starts killed",
     "starts that could not read",
     "starts that found damage",
-    "starts without something acknowledged",
+    "starts that lacked acknowledged entries",
 ];
 
 impl Coverage {
@@ -180,7 +180,7 @@ impl fmt::Display for Coverage {
             writeln!(formatter, "  {value:>12}  {name}")?;
         }
         let (checked, checks) = self.checks();
-        writeln!(formatter, "invariants: {checked} of {}, looked at {checks} times", Invariant::ALL.len())?;
+        writeln!(formatter, "invariants: {checked} of {}, checked {checks} times", Invariant::ALL.len())?;
         for (invariant, count) in &self.invariants {
             writeln!(formatter, "  {count:>12}  {}", invariant.name())?;
         }

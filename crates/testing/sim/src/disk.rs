@@ -118,7 +118,7 @@ impl Disk {
     /// # Errors
     /// The log failed.
     pub fn note_commit(&mut self) -> Result<(), String> {
-        self.writer.as_mut().map_or(Ok(()), LogWriter::note_commit).map_err(|why| why.to_string())
+        self.writer.as_mut().map_or(Ok(()), LogWriter::note_commit).map_err(|error| error.to_string())
     }
 
     /// The index of the running process's log.
@@ -166,13 +166,13 @@ impl Disk {
         let ticket = match flushed {
             Ok(Some(ticket)) => ticket,
             Ok(None) => return Written::Waits,
-            Err(why) => {
+            Err(error) => {
                 self.unacknowledged = pieces(std::mem::take(&mut self.under_way), self.record_bytes_max);
-                return Written::Failed(why.to_string());
+                return Written::Failed(error.to_string());
             }
         };
         let after = writer.place();
-        let purge_error = writer.purge_unneeded().err().map(|why| why.to_string());
+        let purge_error = writer.purge_unneeded().err().map(|error| error.to_string());
         if after != before {
             self.appended(before, after);
         }
@@ -200,7 +200,7 @@ impl Disk {
     /// The log failed.
     pub fn retry_full_disk(&mut self) -> Result<(), String> {
         let Some(writer) = &mut self.writer else { return Ok(()) };
-        writer.replenish().map_err(|why| why.to_string())?;
+        writer.replenish().map_err(|error| error.to_string())?;
         if self.is_busy() {
             self.hand_over();
         }
@@ -209,7 +209,7 @@ impl Disk {
 
     /// Begins to write a snapshot.
     pub fn begin_snapshot(&mut self, request: SnapshotRequest) {
-        assert!(self.saving.is_none(), "a member orders one snapshot at a time");
+        assert!(self.saving.is_none(), "a member requests one snapshot at a time");
         self.saving = Some(request);
     }
 
@@ -218,9 +218,9 @@ impl Disk {
     /// # Errors
     /// The snapshot cannot be written.
     pub fn finish_snapshot(&mut self) -> Result<SnapshotMeta, String> {
-        let request = self.saving.take().expect("only an ordered snapshot is finished");
+        let request = self.saving.take().expect("a snapshot is in progress");
         let snapshots = self.snapshots.as_mut().expect("only a running process writes snapshots");
-        snapshots.save(&request).map_err(|why| why.to_string())?;
+        snapshots.save(&request).map_err(|error| error.to_string())?;
         Ok(request.meta)
     }
 
@@ -249,12 +249,12 @@ impl Disk {
         self.snapshots.as_mut().ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    /// The next operation of this kind on the log fails.
+    /// Makes the next operation of this kind on the log fail.
     pub fn fail_next(&mut self, operation: Operation, error: io::ErrorKind) {
         self.log_folder.fail_next(operation, error);
     }
 
-    /// The next operation of this kind on a snapshot fails.
+    /// Makes the next operation of this kind on a snapshot fail.
     pub fn fail_next_of_snapshot(&mut self, operation: Operation, error: io::ErrorKind) {
         self.snapshot_folder.fail_next(operation, error);
     }
@@ -345,7 +345,7 @@ fn recover(
     salt: u32,
 ) -> Result<Recovery<MemoryStorage>, String> {
     let name = format!("m{}", node::id_of(options.id));
-    recover_from(log.clone(), snapshots.clone(), options, &name, protocols, salt).map_err(|why| why.to_string())
+    recover_from(log.clone(), snapshots.clone(), options, &name, protocols, salt).map_err(|error| error.to_string())
 }
 
 /// Returns `log` with its evicted entries read back from the disk.

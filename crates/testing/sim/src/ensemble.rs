@@ -143,7 +143,7 @@ impl Ensemble {
 
     /// Kills a member, perhaps in the middle of a write. It starts again after `time`. Its sent messages still arrive.
     pub fn kill(&mut self, id: NodeId, time: Duration) {
-        let machine = self.machines.get_mut(&id).expect("it is a member");
+        let machine = self.machines.get_mut(&id).expect("each member has a machine");
         if machine.process.take().is_some() {
             machine.disk.die(Death::Killed, &mut self.rng);
             machine.incarnation += 1;
@@ -207,7 +207,7 @@ impl Ensemble {
     }
 
     fn start(&mut self, id: NodeId) {
-        let machine = self.machines.get_mut(&id).expect("it is a member");
+        let machine = self.machines.get_mut(&id).expect("each member has a machine");
         let salt = u32::try_from(self.rng.below(1 << 32)).expect("below 2^32");
         let found = machine.disk.recover(&machine.options, &self.protocols, salt).expect("a member starts again");
         let options = machine.options.of_member(false);
@@ -253,8 +253,8 @@ impl Ensemble {
         let mut events: Vec<Event> = effects.jobs.into_iter().map(node::Job::run).collect();
         let disk = &mut self.machine(id).disk;
         events.extend(effects.fetch.into_iter().map(|fetch| Event::Fetched { fetch, entries: disk.fetch(&fetch) }));
-        if let Some(order) = effects.save_snapshot {
-            disk.begin_snapshot(order);
+        if let Some(request) = effects.save_snapshot {
+            disk.begin_snapshot(request);
             events.push(Event::SnapshotWritten { meta: disk.finish_snapshot().expect("the disk has room") });
         }
         effects.write.into_iter().for_each(|write| disk.submit(write));
@@ -285,7 +285,7 @@ impl Ensemble {
                 let release = Release::own(&self.protocols, NEWEST_VERSION);
                 self.deliver(peer, to, Event::PeerRelease { peer, release });
                 self.deliver(peer, to, Event::Connected(peer));
-                self.machine(to).process.as_mut().expect("it is reachable").peers.insert(peer);
+                self.machine(to).process.as_mut().expect("a reachable member runs").peers.insert(peer);
             }
         }
     }
@@ -310,6 +310,6 @@ impl Ensemble {
     }
 
     fn machine(&mut self, id: NodeId) -> &mut Machine {
-        self.machines.get_mut(&id).expect("it is a member")
+        self.machines.get_mut(&id).expect("each member has a machine")
     }
 }

@@ -85,8 +85,8 @@ faults! {
     Replay = "messages replayed",
     /// Bits of a message change on the wire.
     Corrupt = "bytes corrupted on the wire",
-    /// A bit flips in a member's in-memory state.
-    BitFlip = "bit flipped in a follower's state",
+    /// A bit flips in a member's in-memory state. Only builds with debug assertions do this.
+    BitFlip = "bit flipped in a member's state",
     /// A member is added, and votes as soon as it is caught up.
     AddMember = "member added",
     /// A learner is added without automatic promotion.
@@ -102,7 +102,7 @@ faults! {
     /// Two operators change the membership at once.
     TwoOperators = "two operators at once",
     /// An operator transfers the leadership.
-    Lead = "leadership ordered elsewhere",
+    Lead = "leadership transferred",
     /// A process is killed.
     Kill = "kill",
     /// The leader is killed.

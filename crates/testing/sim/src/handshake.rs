@@ -21,7 +21,7 @@ pub(crate) struct Greeting {
 pub(crate) struct Receiver<'a> {
     pub(crate) number: NodeId,
     pub(crate) peers: &'a Peers,
-    /// Peers that were added after `peers`, and have dialled.
+    /// New members that have connected, but that `peers` does not list yet.
     pub(crate) guests: &'a mut BTreeSet<NodeId>,
     /// The identity of each peer's data folder, from the first handshake with that peer.
     pub(crate) known: &'a mut BTreeMap<NodeId, u64>,

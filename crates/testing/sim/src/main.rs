@@ -10,27 +10,28 @@ use conclave_sim::recovery::{FAMILIES, Tally};
 use conclave_sim::{Coverage, Fault, Invariant, Settings, World};
 
 const HELP: &str = "\
-Simulates a whole ensemble, deterministically, under faults, and checks it after every step.
+Simulates an ensemble deterministically under faults, and checks the invariants after every step.
 
   --seeds K          run K seeds (default 100)
-  --from N           begin with seed N (default 1): goes on where an earlier run ended
-  --minutes M        begin no seed after M minutes
-  --jobs J           run J seeds at a time (default 1)
-  --keep-going       go on after a violation; all are listed at the end
-  --seed N           run seed N only
-  --trace            write down everything that happens (with --seed)
-  --simulate S       let the faults of each seed last S simulated seconds, close together (default: drawn from the
-                     seed, from half a minute of bustle to an hour and a half of everyday life)
-  --neighbours K     run K seeds of a greedy protocol beside a quiet one instead (with --from and --minutes)
-  --joins K          run K seeds of members that join and replace themselves instead (with --from and --minutes)
-  --partitions K     run K seeds of Kafka partitions instead: brokers with records, under crashes and reassignments, by
-                     the decisions of the controller (with --from and --minutes)
-  --recovery [FAMILY [CASE]]
-                     run all cases of recovery instead, or those of one family, or one case
-  --list             print every kind of fault and every invariant, and end
+  --from N           start at seed N (default 1), for example to continue an earlier run
+  --minutes M        start no new seed after M minutes
+  --jobs J           run J seeds in parallel (default 1)
+  --keep-going       continue after a violation, and list all violations at the end
+  --seed N           run only seed N
+  --trace            print each event (requires --seed)
+  --simulate S       inject frequent faults for S simulated seconds (default: the seed chooses 30 to 120 seconds of
+                     frequent faults, or 20 to 90 minutes of rare faults)
+  --list             list all kinds of fault and all invariants
 
-Prints what was covered, and at last one line that begins with \"summary\", for programs. Exits with 1 if something was
-violated, after saying how to repeat it; and after 100 seeds or more in which something never happened that should have.
+Other simulations (the first three accept --from and --minutes):
+  --neighbours K     run K seeds in which one protocol overloads the members and must not delay another
+  --joins K          run K seeds in which members join and replace themselves
+  --partitions K     run K seeds of the Kafka controller and its brokers, under crashes and reassignments
+  --recovery [FAMILY [CASE]]
+                     run all recovery cases, one family of cases, or one case
+
+Prints the coverage, and then one machine-readable line that starts with \"summary\". After a violation, prints the
+command that repeats it and exits with 1. Also exits with 1 if 100 or more seeds leave the coverage incomplete.
 ";
 
 /// A campaign with at least this number of seeds fails if an essential event never occurs.
@@ -56,6 +57,7 @@ struct Flags {
     from: u64,
     count: u64,
     jobs: usize,
+    /// `--seed` selected a single seed.
     alone: bool,
     trace: bool,
     keep_going: bool,
@@ -102,7 +104,7 @@ fn recovery(arguments: &[String]) -> io::Result<bool> {
         let known = FAMILIES.map(|family| format!("{} (0 to {})", family.name, family.cases - 1)).join(", ");
         return Err(io::Error::other(format!("unknown family or case. The families are: {known}")));
     }
-    say("| family | cases | all writes served | loss named, nothing erased | seconds |\n|---|---|---|---|---|\n")?;
+    say("| family | cases | all writes served | loss reported, nothing erased | seconds |\n|---|---|---|---|---|\n")?;
     let mut holds = true;
     for family in families {
         let begun = Instant::now();
@@ -258,7 +260,7 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
             "--jobs" => flags.jobs = usize::try_from(number).unwrap_or(usize::MAX).clamp(1, 256),
             "--minutes" => flags.minutes = Some(number),
             "--simulate" => flags.seconds = Some(number),
-            _ => return Err(format!("{name} is not known; see --help")),
+            _ => return Err(format!("unknown option {name}; see --help")),
         }
     }
     if flags.trace && !flags.alone {
@@ -302,7 +304,7 @@ fn trace(seed: u64, settings: Settings, seconds: Option<u64>) -> io::Result<bool
     match world.run() {
         Ok(report) => {
             let took = Duration::from_nanos(report.simulated);
-            say(&format!("seed {seed} ends well after {took:.3?}, with digest {:016x}\n", report.digest))?;
+            say(&format!("seed {seed} passed after {took:.3?}, with digest {:016x}\n", report.digest))?;
             Ok(true)
         }
         Err(violation) => {
@@ -322,10 +324,10 @@ fn report(result: &CampaignResult, flags: Flags, took: Duration) -> io::Result<b
     let never = result.coverage.never();
     let vacuous = result.seeds >= SEEDS_TO_SEE_ALL && !never.is_empty();
     if vacuous {
-        say(&format!("the run proves little, for these never happened: {}\n", never.join(", ")))?;
+        say(&format!("incomplete coverage; these never occurred: {}\n", never.join(", ")))?;
     }
     if result.seeds == 0 {
-        say("no seed came to its end\n")?;
+        say("no seed passed\n")?;
     }
     say(&format!("{}\n", summary(result, flags.from, took)))?;
     Ok(result.findings.is_empty() && !vacuous && result.seeds > 0)

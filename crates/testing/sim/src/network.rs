@@ -15,7 +15,7 @@ use crate::rng::Rng;
 
 /// Both lanes.
 pub const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
-/// After a block is lifted, the time until lost segments are sent again.
+/// After a block is lifted, the time until TCP retransmits, in nanoseconds.
 const RETRANSMISSION: u64 = 5 * MILLISECOND;
 
 /// A connection, by the lower and the higher of its ends.
@@ -115,7 +115,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// The first pause between two attempts to connect, and the longest.
+    /// The first pause between two attempts to connect, and the longest, in nanoseconds.
     const PAUSES: (u64, u64) = (10 * MILLISECOND, 500 * MILLISECOND);
 
     /// A network without connections.
@@ -400,7 +400,7 @@ mod tests {
         let normal =
             Conditions { delay: MILLISECOND, jitter: MILLISECOND, lane_delay: [0; 2], bandwidth: None, harsh: None };
         let mut network = Network::new(&[A, B], normal, 1 << 20, Rng::new(1));
-        network.connect(0, (A, B)).expect("nothing stands in the way");
+        network.connect(0, (A, B)).expect("the link is not blocked");
         network
     }
 
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_keeps_its_order_whatever_the_jitter() {
+    fn a_lane_keeps_its_order_under_jitter() {
         let mut network = network();
         let dues: Vec<Due> = (0..100).map(|number| send(&mut network, 0, number)).collect();
         let arrived: Vec<PeerMessage> = dues.into_iter().flat_map(|due| network.arrived(due.at, due)).collect();

@@ -68,12 +68,12 @@ fn steps_are_dense_and_asked_for(history: &History) -> Result<(), Anomaly> {
         if !done.insert(id) {
             return Err(anomaly(
                 Rule::OnlyRequestsAreApplied,
-                format!("request {id} was done again at revision {revision}"),
+                format!("request {id} was applied again at revision {revision}"),
             ));
         }
         match history.operations.get(id).map(|operation| (&operation.done, operation.outcome)) {
             Some((OperationKind::Request(_), Outcome::NotApplied | Outcome::Refused)) => {
-                let detail = format!("request {id} is done at revision {revision}, but its client was told it was not");
+                let detail = format!("request {id} is applied at revision {revision}, but was reported as not applied");
                 return Err(anomaly(Rule::RefusedIsNotApplied, detail));
             }
             Some((OperationKind::Request(action), _)) if action.writes() => {}
@@ -115,7 +115,7 @@ fn answers_follow_the_order(history: &History) -> Result<(), Anomaly> {
         match *step {
             Step::Expired(lease) => {
                 if !model.expire(lease) {
-                    let detail = format!("lease {lease} ran out at revision {revision}, but there is none");
+                    let detail = format!("lease {lease} expired at revision {revision}, but does not exist");
                     return Err(anomaly(Rule::AnswersFollowTheOrder, detail));
                 }
             }
@@ -125,7 +125,7 @@ fn answers_follow_the_order(history: &History) -> Result<(), Anomaly> {
                 };
                 let answer = model.act(action);
                 if answer != Answer::Done {
-                    let detail = format!("request {id} ({action:?}) was done at {revision}, the model says {answer:?}");
+                    let detail = format!("request {id} ({action:?}) was applied at {revision}, expected {answer:?}");
                     return Err(anomaly(Rule::AnswersFollowTheOrder, detail));
                 }
             }
@@ -156,7 +156,7 @@ fn observed(
         };
         if answer != expected {
             let done = &operation.done;
-            let detail = format!("{id} ({done:?}) was answered {answer:?} at {revision}, the model says {expected:?}");
+            let detail = format!("{id} ({done:?}) was answered {answer:?} at {revision}, expected {expected:?}");
             return Err(anomaly(Rule::AnswersFollowTheOrder, detail));
         }
     }
@@ -191,13 +191,13 @@ fn order_follows_time(history: &History) -> Result<(), Anomaly> {
     let mut ended_at = ended_at.into_iter().peekable();
     let mut newest: Option<(u64, RequestId)> = None;
     for (at, id, (revision, made)) in sent_at {
-        while let Some((_, earlier, whose)) = ended_at.next_if(|(ended_at, ..)| *ended_at < at) {
-            newest = newest.max(Some((earlier, whose)));
+        while let Some((_, earlier, other)) = ended_at.next_if(|(ended_at, ..)| *ended_at < at) {
+            newest = newest.max(Some((earlier, other)));
         }
-        let Some((earlier, whose)) = newest else { continue };
+        let Some((earlier, other)) = newest else { continue };
         if revision < earlier || (made && revision == earlier) {
             let verb = if made { "made" } else { "saw" };
-            let detail = format!("{id} {verb} revision {revision}, but {whose} was at {earlier} before {id} was asked");
+            let detail = format!("{id} {verb} revision {revision}, but {other} was at {earlier} before {id} was sent");
             return Err(anomaly(Rule::OrderFollowsTime, detail));
         }
     }
@@ -214,11 +214,11 @@ fn streams_are_fifo(history: &History) -> Result<(), Anomaly> {
         match positions.get(&id) {
             Some(&(revision, made)) => {
                 if let Some(lost) = lost {
-                    let detail = format!("request {id} was decided, but {lost} of the same stream came to nothing");
+                    let detail = format!("request {id} was decided, but {lost} of the same stream was lost");
                     return Err(anomaly(Rule::StreamsAreFifo, detail));
                 }
                 if revision < *newest || (made && revision == *newest) {
-                    let detail = format!("request {id} stands at revision {revision}, one before it at {newest}");
+                    let detail = format!("request {id} has revision {revision}, but its predecessor has {newest}");
                     return Err(anomaly(Rule::StreamsAreFifo, detail));
                 }
                 *newest = revision;

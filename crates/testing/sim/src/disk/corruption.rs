@@ -12,6 +12,7 @@ use crate::rng::Rng;
 
 /// The size of the block that begins with a segment's header, in bytes.
 const HEADER_BLOCK: u64 = 4096;
+/// The size of a segment's header, in bytes.
 const HEADER: u64 = 64;
 /// A sector, in bytes.
 const SECTOR: u64 = 512;
@@ -28,8 +29,8 @@ pub enum Folder {
 }
 
 impl Disk {
-    fn folder(&self, place: Folder) -> &log::memory::MemoryStorage {
-        match place {
+    fn folder(&self, folder: Folder) -> &log::memory::MemoryStorage {
+        match folder {
             Folder::Log => &self.log_folder,
             Folder::Snapshots => &self.snapshot_folder,
         }
@@ -41,14 +42,14 @@ impl Disk {
         self.last_batch_offset = if before.0 == after.0 { before.1 } else { HEADER_BLOCK };
     }
 
-    /// Records the end of the log that recovery found.
-    pub(super) fn started(&mut self, place: (u64, u64), cut: bool) {
+    /// Records the end of the log that recovery found. `cut` is true if recovery found damage.
+    pub(super) fn started(&mut self, end: (u64, u64), cut: bool) {
         if cut {
             // Recovery may have rewritten segments.
             self.written.clear();
         }
-        self.written.retain(|generation, _| *generation < place.0);
-        self.written.extend([place]);
+        self.written.retain(|generation, _| *generation < end.0);
+        self.written.extend([end]);
         self.last_batch_offset = 0;
     }
 
@@ -73,27 +74,27 @@ impl Disk {
         (length > 0).then(|| (name, rng.below(length)))
     }
 
-    fn location_in(&self, place: Folder, rng: &mut Rng) -> Option<(String, u64)> {
-        match place {
+    fn location_in(&self, folder: Folder, rng: &mut Rng) -> Option<(String, u64)> {
+        match folder {
             Folder::Log => self.location_in_log(rng),
             Folder::Snapshots => self.location_in_snapshots(rng),
         }
     }
 
     /// Flips up to four stored bits. Returns their locations as text.
-    pub fn rot(&mut self, place: Folder, rng: &mut Rng) -> Option<String> {
+    pub fn rot(&mut self, folder: Folder, rng: &mut Rng) -> Option<String> {
         let mut description = Vec::new();
         for _ in 0..rng.magnitude(1, 4) {
-            let header = place == Folder::Log && rng.percent(10);
-            let place_found = match rng.below(2) {
+            let header = folder == Folder::Log && rng.percent(10);
+            let location = match rng.below(2) {
                 0 if header => Some((IDENTITY.to_owned(), rng.below(32))),
-                _ => self.location_in(place, rng),
+                _ => self.location_in(folder, rng),
             };
-            let Some((name, offset)) = place_found else { continue };
+            let Some((name, offset)) = location else { continue };
             let offset = if header && name != IDENTITY { rng.below(HEADER) } else { offset };
             // After a second flip, the identity file might no longer identify its member.
             let again = name == IDENTITY && self.log_folder.corrupted_files().contains(&name);
-            if !again && self.folder(place).rot(&name, offset, 1 << rng.below(8)) {
+            if !again && self.folder(folder).rot(&name, offset, 1 << rng.below(8)) {
                 description.push(format!("{name} at {offset}"));
             }
         }
@@ -102,48 +103,48 @@ impl Disk {
 
     /// Makes the disk acknowledge a coming write but lose it, or store it elsewhere if `misdirected`. Returns a
     /// description.
-    pub fn misdirect_next(&mut self, place: Folder, misdirected: bool, rng: &mut Rng) -> Option<String> {
-        let lands = if misdirected { Some(self.location_in(place, rng)?) } else { None };
+    pub fn misdirect_next(&mut self, folder: Folder, misdirected: bool, rng: &mut Rng) -> Option<String> {
+        let lands = if misdirected { Some(self.location_in(folder, rng)?) } else { None };
         let lands = lands.map(|(name, offset)| (name, offset - offset % SECTOR));
-        let (suffix, from) = match place {
+        let (suffix, from) = match folder {
             Folder::Log => (SEGMENT, HEADER_BLOCK),
             Folder::Snapshots => ("", 0),
         };
         // The write must not land in the header block.
         let lands = lands.filter(|(_, offset)| *offset >= from);
-        let description = format!("a write to {place:?} goes to {lands:?}");
-        let late = place == Folder::Log;
-        self.folder(place).misdirect_next(MisdirectedWrite { suffix, from, lands, late, seed: rng.next() });
+        let description = format!("a write to {folder:?} goes to {lands:?}");
+        let late = folder == Folder::Log;
+        self.folder(folder).misdirect_next(MisdirectedWrite { suffix, from, lands, late, seed: rng.next() });
         Some(description)
     }
 
     /// Makes some sectors or a whole file unreadable. Returns their location as text.
-    pub fn lose_sectors(&mut self, place: Folder, rng: &mut Rng) -> Option<String> {
-        let (name, offset) = self.location_in(place, rng)?;
+    pub fn lose_sectors(&mut self, folder: Folder, rng: &mut Rng) -> Option<String> {
+        let (name, offset) = self.location_in(folder, rng)?;
         self.has_unreadable_file = rng.percent(50);
         if self.has_unreadable_file {
-            let length = self.folder(place).content(&name)?.len();
-            self.folder(place).make_unreadable(&name, 0..length);
+            let length = self.folder(folder).content(&name)?.len();
+            self.folder(folder).make_unreadable(&name, 0..length);
             return Some(format!("all of {name}"));
         }
         let begin = offset - offset % SECTOR;
-        let end = (begin + SECTOR * rng.magnitude(1, 4)).min(self.end_of(place, &name));
+        let end = (begin + SECTOR * rng.magnitude(1, 4)).min(self.end_of(folder, &name));
         let index = |at: u64| usize::try_from(at).ok();
-        self.folder(place).make_unreadable(&name, index(begin)?..index(end)?);
+        self.folder(folder).make_unreadable(&name, index(begin)?..index(end)?);
         Some(format!("{name} from {begin} to {end}"))
     }
 
     /// The offset up to which a member must detect damage in this file.
-    fn end_of(&self, place: Folder, name: &str) -> u64 {
+    fn end_of(&self, folder: Folder, name: &str) -> u64 {
         let generation = name.strip_suffix(SEGMENT).and_then(|digits| digits.parse::<u64>().ok());
-        match (place, generation.and_then(|generation| self.written.get_key_value(&generation))) {
+        match (folder, generation.and_then(|generation| self.written.get_key_value(&generation))) {
             (Folder::Log, Some((generation, _)))
                 if self.written.last_key_value().is_some_and(|last| last.0 == generation) =>
             {
                 self.last_batch_offset
             }
             (Folder::Log, Some((_, end))) => *end,
-            _ => self.folder(place).content(name).map_or(0, |content| content.len() as u64),
+            _ => self.folder(folder).content(name).map_or(0, |content| content.len() as u64),
         }
     }
 
@@ -162,9 +163,9 @@ impl Disk {
         }
     }
 
-    /// The next read of a file fails.
-    pub fn fail_next_read(&mut self, place: Folder) {
-        self.folder(place).fail_next(log::Operation::Read, std::io::ErrorKind::Other);
+    /// Makes the next read in this folder fail.
+    pub fn fail_next_read(&mut self, folder: Folder) {
+        self.folder(folder).fail_next(log::Operation::Read, std::io::ErrorKind::Other);
     }
 
     /// The files with unreadable sectors.
@@ -202,7 +203,7 @@ impl Disk {
         [self.log_folder.clone(), self.snapshot_folder.clone()]
     }
 
-    /// Moves a damaged snapshot aside, as the scrub's thread does.
+    /// Moves a damaged snapshot aside, as the scrub (a member's periodic check of its files) does.
     ///
     /// # Errors
     /// The storage fails.

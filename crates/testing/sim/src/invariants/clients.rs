@@ -15,12 +15,12 @@ pub fn replies_are_sent_after_commit(request: RequestId, reply: &Reply, ledger: 
     if reply.answer == Answer::Done {
         let done = ledger.receipt(request).map(|(_, revision)| revision);
         return ensure(done == Some(reply.revision), NAME, || {
-            format!("request {request} is acknowledged at revision {}, committed is {done:?}", reply.revision)
+            format!("request {request} is acknowledged at revision {}, but committed at {done:?}", reply.revision)
         });
     }
     let committed = ledger.reference().revision();
     ensure(reply.revision <= committed, NAME, || {
-        format!("the answer to {request} rests on revision {}, committed is {committed}", reply.revision)
+        format!("the reply to {request} has revision {}, but the committed revision is {committed}", reply.revision)
     })
 }
 
@@ -40,7 +40,7 @@ pub fn replies_follow_local_apply(id: NodeId, request: RequestId, reply: &Reply,
 /// The invariant is violated.
 pub fn rejected_requests_are_never_applied(request: RequestId, done: Option<(Index, u64)>) -> Verdict {
     ensure(done.is_none(), Invariant::RejectedRequestsAreNeverApplied, || {
-        format!("request {request} was said not to be applied, it is at {done:?}")
+        format!("request {request} was reported as not applied, but is applied at {done:?}")
     })
 }
 
@@ -49,7 +49,7 @@ pub fn rejected_requests_are_never_applied(request: RequestId, done: Option<(Ind
 /// # Errors
 /// The invariant is violated.
 pub fn requests_get_at_most_one_reply(id: NodeId, tag: u64, waited: bool) -> Verdict {
-    ensure(waited, Invariant::RequestsGetAtMostOneReply, || format!("{id} answers {tag}, for which nobody waits"))
+    ensure(waited, Invariant::RequestsGetAtMostOneReply, || format!("{id} replies to {tag}, which is not pending"))
 }
 
 /// Every request gets a reply in time.
@@ -57,7 +57,7 @@ pub fn requests_get_at_most_one_reply(id: NodeId, tag: u64, waited: bool) -> Ver
 /// # Errors
 /// The invariant is violated.
 pub fn requests_get_replies_in_time(id: NodeId, waiting: usize) -> Verdict {
-    ensure(waiting == 0, Invariant::RequestsGetRepliesInTime, || format!("{waiting} requests to {id} wait for ever"))
+    ensure(waiting == 0, Invariant::RequestsGetRepliesInTime, || format!("{waiting} requests to {id} got no reply"))
 }
 
 /// A read after a barrier sees every write that was acknowledged before the barrier began.

@@ -39,7 +39,10 @@ pub fn logs_match(entries: &mut Entries, now: u64, writer: NodeId, previous: Log
     let found = Seen { digest: digest(&entry.body), previous, at: now };
     let known = entries.entry(id).or_insert(found);
     ensure((known.digest, known.previous) == (found.digest, found.previous), Invariant::LogsMatch, || {
-        format!("{writer} writes entry {id} behind {previous}, others have another one behind {}", known.previous)
+        format!(
+            "{writer} writes entry {id} after {previous}, but another log has a different one after {}",
+            known.previous
+        )
     })
 }
 
@@ -60,7 +63,7 @@ pub fn terms_and_votes_never_regress(id: NodeId, before: Ballot, after: Ballot) 
 pub fn leaders_only_append(id: NodeId, led: Option<Term>, write: &Write<Batch>) -> Verdict {
     let Some(term) = led else { return Ok(()) };
     ensure(write.cut.is_none(), Invariant::LeadersOnlyAppend, || {
-        format!("{id} leads term {term} and cuts its log at {:?}", write.cut)
+        format!("{id} leads term {term} and truncates its log at {:?}", write.cut)
     })
 }
 
@@ -72,7 +75,7 @@ pub fn committed_entries_are_never_truncated(id: NodeId, commit: Index, write: &
     let covered = write.base.as_ref().is_some_and(|base| base.last.index >= commit);
     let cut = write.cut.filter(|&cut| cut <= commit && !covered);
     ensure(cut.is_none(), Invariant::CommittedEntriesAreNeverTruncated, || {
-        format!("{id} cuts {cut:?}, committed is {commit}")
+        format!("{id} truncates its log at {cut:?}, but its commit index is {commit}")
     })
 }
 
@@ -105,7 +108,11 @@ pub fn committed_entries_never_change(id: NodeId, entry: &Entry<Batch>, index: I
     let Some(decided) = ledger.at(index) else { return Ok(()) };
     let same = decided.id.term == entry.term && decided.digest == digest(&entry.body);
     ensure(same, Invariant::CommittedEntriesNeverChange, || {
-        format!("{id} takes {} for committed, but {} was", LogId::new(entry.term, index), decided.id)
+        format!(
+            "{id} commits {}, but a different entry {} is already committed",
+            LogId::new(entry.term, index),
+            decided.id
+        )
     })
 }
 
@@ -113,17 +120,17 @@ pub fn committed_entries_never_change(id: NodeId, entry: &Entry<Batch>, index: I
 ///
 /// # Errors
 /// The invariant is violated.
-pub fn log_indexes_are_ordered(id: NodeId, view: &View, marks: &raft::LogPositions) -> Verdict {
-    let ordered = marks.base.index <= marks.applied
-        && marks.applied <= marks.commit
-        && marks.commit <= marks.last.index
-        && view.commit <= marks.commit
-        && view.applied <= marks.applied;
+pub fn log_indexes_are_ordered(id: NodeId, view: &View, positions: &raft::LogPositions) -> Verdict {
+    let ordered = positions.base.index <= positions.applied
+        && positions.applied <= positions.commit
+        && positions.commit <= positions.last.index
+        && view.commit <= positions.commit
+        && view.applied <= positions.applied;
     ensure(ordered, Invariant::LogIndexesAreOrdered, || {
-        let base = marks.base;
-        let applied = marks.applied;
-        let commit = marks.commit;
-        let last = marks.last;
+        let base = positions.base;
+        let applied = positions.applied;
+        let commit = positions.commit;
+        let last = positions.last;
         format!("{id}: base {base}, applied {applied}, commit {commit}, last {last}; before: commit {}", view.commit)
     })
 }

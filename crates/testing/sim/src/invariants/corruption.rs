@@ -17,7 +17,7 @@ use crate::disk::Found;
 /// The invariant is violated.
 pub fn intact_disks_report_no_damage(id: NodeId, corrupted: bool, findings: &[String]) -> Verdict {
     ensure(corrupted || findings.is_empty(), Invariant::IntactDisksReportNoDamage, || {
-        format!("{id} finds damage on a disk that nothing was done to: {findings:?}")
+        format!("{id} finds damage on an intact disk: {findings:?}")
     })
 }
 
@@ -25,9 +25,9 @@ pub fn intact_disks_report_no_damage(id: NodeId, corrupted: bool, findings: &[St
 ///
 /// # Errors
 /// The invariant is violated.
-pub fn failed_reads_name_their_file(id: NodeId, why: &str) -> Verdict {
-    let named = [".segment", "snapshot", "identity"].iter().any(|part| why.contains(part));
-    ensure(named, Invariant::FailedReadsNameTheirFile, || format!("{id}: {why}"))
+pub fn failed_reads_name_their_file(id: NodeId, error: &str) -> Verdict {
+    let named = [".segment", "snapshot", "identity"].iter().any(|part| error.contains(part));
+    ensure(named, Invariant::FailedReadsNameTheirFile, || format!("{id}: {error}"))
 }
 
 /// Recovery of a corrupted disk finds the last acknowledged term and vote, and only entries that a member once wrote.
@@ -48,7 +48,7 @@ pub fn lost_writes_are_detected(
     let newer = unacknowledged.iter().filter_map(|write| write.ballot);
     let same = [acknowledged.ballot].into_iter().chain(newer).any(|ballot| ballot == found.ballot);
     ensure(same, Invariant::LostWritesAreDetected, || {
-        format!("{id} finds {}, acknowledged was {}", found.ballot, acknowledged.ballot)
+        format!("{id} recovers {}, but had acknowledged {}", found.ballot, acknowledged.ballot)
     })?;
     let last = found.last();
     let due = acknowledged.last().max(before.must_recover_to.unwrap_or_default());
@@ -68,9 +68,9 @@ fn known(id: NodeId, base: Index, found: &[Entry<Batch>], entries: &Entries) -> 
     let mut index = base;
     for entry in found {
         index = index.next();
-        let place = LogId::new(entry.term, index);
-        let seen = entries.get(&place).is_some_and(|seen| seen.digest == digest(&entry.body));
-        ensure(seen, Invariant::LostWritesAreDetected, || format!("{id} finds an entry {place} that nobody wrote"))?;
+        let entry_id = LogId::new(entry.term, index);
+        let seen = entries.get(&entry_id).is_some_and(|seen| seen.digest == digest(&entry.body));
+        ensure(seen, Invariant::LostWritesAreDetected, || format!("{id} recovers {entry_id}, which no member wrote"))?;
     }
     Ok(())
 }
@@ -101,7 +101,7 @@ pub fn lost_entries_restrict_votes(
     };
     ensure(!wrong, Invariant::LostEntriesRestrictVotes, || {
         format!(
-            "{id} owes entries up to {must_recover_to}, and leads, campaigns or votes for who lacks them: {message:?}"
+            "{id} lacks entries up to {must_recover_to}, but leads, campaigns or votes for a stale log: {message:?}"
         )
     })
 }
@@ -115,7 +115,7 @@ pub fn received_snapshots_match_committed_state(id: NodeId, last: LogId, hash: u
     ensure(
         last == LogId::default() || decided == Some((last, hash)),
         Invariant::ReceivedSnapshotsMatchCommittedState,
-        || format!("{id} keeps a snapshot of {last} with hash {hash:032x}, decided was {decided:?}"),
+        || format!("{id} keeps a snapshot of {last} with hash {hash:032x}, expected {decided:?}"),
     )
 }
 
@@ -131,15 +131,15 @@ pub fn disks_are_intact_at_the_end(id: NodeId, found: &Found, durable: &Recovere
     let last = found.consensus.last();
     let due = durable.last();
     ensure(last == due && found.consensus.ballot == durable.ballot, NAME, || {
-        format!("{id}: the log ends at {last} with {}, acknowledged was {due}", found.consensus.ballot)
+        format!("{id}: the log ends at {last} with {}, but {due} was acknowledged", found.consensus.ballot)
     })?;
     let same = found.consensus.base == durable.base && found.consensus.entries == durable.entries;
-    ensure(same, NAME, || format!("{id}: the log from {} to {last} holds something else", found.consensus.base.last))?;
+    ensure(same, NAME, || format!("{id}: the log from {} to {last} has wrong entries", found.consensus.base.last))?;
     // A snapshot from before the first entry was applied holds nothing.
     let loaded = found.consensus.loaded.as_ref().filter(|loaded| loaded.last != LogId::default());
     let Some(loaded) = loaded else { return Ok(()) };
-    let decided = must(ledger.at(loaded.last.index).ok_or("of nothing decided"), NAME, || format!("{id}: a snapshot"))?;
+    let decided = must(ledger.at(loaded.last.index).ok_or("not committed"), NAME, || format!("{id}: a snapshot"))?;
     ensure(decided.hash == found.state.hash(), NAME, || {
-        format!("{id}: the snapshot of {} has another hash than was decided", loaded.last)
+        format!("{id}: the snapshot of {} differs from the committed state", loaded.last)
     })
 }

@@ -35,7 +35,7 @@ pub fn entries_are_durable_before_they_are_acknowledged(
     if envelope.term != view.term {
         return Ok(());
     }
-    let last = view.durable.last().index.max(view.kept.index);
+    let last = view.durable.last().index.max(view.snapshot_last.index);
     ensure(last >= matched, NAME, || {
         format!("{} acknowledges {matched}, its disk holds the log up to {last}", envelope.from)
     })?;
@@ -129,7 +129,7 @@ pub fn acknowledged_writes_are_recovered(
                 ),
             ));
         };
-        due.absorb(write.clone()).map_err(|why| violation(NAME, format!("{id}: {why}")))?;
+        due.absorb(write.clone()).map_err(|error| violation(NAME, format!("{id}: {error}")))?;
     }
     Ok(())
 }

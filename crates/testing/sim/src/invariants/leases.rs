@@ -9,7 +9,7 @@ use crate::clock::{MILLISECOND, VirtualClock};
 pub const FASTEST_CLOCK: u64 = 1_050_000;
 /// The lowest speed of a member's clock, in the same unit.
 pub const SLOWEST_CLOCK: u64 = 950_000;
-/// The most of a jump of the monotonic clock that a member counts as elapsed time, in nanoseconds.
+/// The longest part of a jump of the monotonic clock that a member counts as elapsed time, in nanoseconds.
 const COUNTED_OF_A_JUMP: u64 = 250 * MILLISECOND;
 
 /// The record of one lease. Times are in nanoseconds.
@@ -61,7 +61,7 @@ impl LeaseHistory {
     ///
     /// # Errors
     /// The lease expired before the renewal, or less than its TTL after it.
-    pub fn kept(&mut self, lease: i64, sent_at: u64) -> Verdict {
+    pub fn renewed(&mut self, lease: i64, sent_at: u64) -> Verdict {
         let Some(record) = self.records.get_mut(&lease) else { return Ok(()) };
         record.renewed_at = record.renewed_at.max(sent_at);
         record.expired_at.map_or(Ok(()), |proposed| self.expired(lease, proposed))
@@ -74,7 +74,7 @@ impl LeaseHistory {
     pub fn missed(&self, lease: i64) -> Verdict {
         let is_live = self.records.get(&lease).is_some_and(|record| !record.ended);
         ensure(!is_live, Invariant::LiveLeasesAreAlwaysFound, || {
-            format!("the owner of lease {lease} was told that there is none, and nothing committed has ended it")
+            format!("lease {lease} was reported as not found, but no committed entry has ended it")
         })
     }
 
@@ -93,7 +93,7 @@ impl LeaseHistory {
             let renewed_at = renewed_at / MILLISECOND;
             let proposed = proposed / MILLISECOND;
             format!(
-                "lease {lease} of {ttl} ms, heard at {renewed_at} ms, ended at {proposed} ms, after {jumps} clock jumps"
+                "lease {lease} of {ttl} ms, renewed at {renewed_at} ms, ended at {proposed} ms; {jumps} clock jumps"
             )
         })
     }
@@ -111,6 +111,6 @@ impl LeaseHistory {
 /// The invariant is violated.
 pub fn abandoned_leases_expire_in_time(left: usize, waited_milliseconds: u64) -> Verdict {
     ensure(left == 0, Invariant::AbandonedLeasesExpireInTime, || {
-        format!("{left} leases are left {waited_milliseconds} ms after anybody kept any")
+        format!("{left} leases are left {waited_milliseconds} ms after the keepalives stopped")
     })
 }

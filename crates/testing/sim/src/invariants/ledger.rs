@@ -174,10 +174,10 @@ impl Ledger {
         ensure(revision <= before + 1, Invariant::RevisionsHaveNoGap, || {
             format!("a delta leads from {before} to {revision}")
         })?;
-        let decoded = Delta::decode(delta).map_err(|why| violation(NAME, format!("entry {index}: {why}")))?;
+        let decoded = Delta::decode(delta).map_err(|error| violation(NAME, format!("entry {index}: {error}")))?;
         let mut step = None;
         for edit in decoded.edits() {
-            match edit.map_err(|why| violation(NAME, format!("entry {index}: {why}")))? {
+            match edit.map_err(|error| violation(NAME, format!("entry {index}: {error}")))? {
                 Edit::Put { table: RECEIPTS, value, .. } => {
                     let request = u64::from_le_bytes(eight(value)?);
                     self.receive(request, index, revision)?;
@@ -202,8 +202,9 @@ impl Ledger {
             }
         }
         if revision > before {
-            let step =
-                must(step.ok_or("nobody"), Invariant::OnlyRequestedChangesAreApplied, || format!("entry {index}"))?;
+            let step = must(step.ok_or("no request or expiry"), Invariant::OnlyRequestedChangesAreApplied, || {
+                format!("entry {index}")
+            })?;
             self.steps.insert(revision, step);
             let changes = self.reference.changes(revision).into_iter().flatten();
             let changes = changes.filter_map(|change| Registers::decode_change(&change));
@@ -215,7 +216,7 @@ impl Ledger {
     fn receive(&mut self, request: RequestId, index: Index, revision: u64) -> Verdict {
         let earlier = self.receipts.insert(request, (index, revision));
         ensure(earlier.is_none(), Invariant::RequestsAreAppliedAtMostOnce, || {
-            format!("request {request} was done at {earlier:?} and again at entry {index}, revision {revision}")
+            format!("request {request} was applied at {earlier:?} and again at entry {index}, revision {revision}")
         })
     }
 }
@@ -228,5 +229,5 @@ pub(super) fn digest(body: &Body<Batch>) -> u64 {
 }
 
 fn eight(value: &[u8]) -> Result<[u8; 8], Violation> {
-    value.try_into().map_err(|_| violation(Invariant::CommittedEntriesApply, "a receipt has no eight bytes"))
+    value.try_into().map_err(|_| violation(Invariant::CommittedEntriesApply, "a receipt is not eight bytes long"))
 }

@@ -71,5 +71,5 @@ pub fn must<T, E: fmt::Display>(
     subject: impl FnOnce() -> String,
 ) -> Result<T, Violation> {
     list::count_check(invariant);
-    result.map_err(|why| violation(invariant, format!("{}: {why}", subject())))
+    result.map_err(|error| violation(invariant, format!("{}: {error}", subject())))
 }

@@ -1,4 +1,6 @@
 //! The observer: rebuilds each member's log from its effects, and checks the invariants after each turn.
+//!
+//! A *turn* is one iteration of a member's event loop. A member *publishes* its applied state to readers.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +20,7 @@ pub struct View {
     /// The log with only the writes that the disk has acknowledged.
     pub durable: Recovered<Batch>,
     /// The last entry that a durable snapshot covers.
-    pub kept: LogId,
+    pub snapshot_last: LogId,
     /// The durable log before the disk lost data. It still counts for a quorum, because the leader cannot know of the
     /// loss.
     pub lost: Option<Recovered<Batch>>,
@@ -42,7 +44,7 @@ impl View {
     fn new(recovered: Recovered<Batch>, published: (u64, u64)) -> View {
         View {
             term: recovered.ballot.term,
-            kept: recovered.loaded.as_ref().map_or(LogId::default(), |loaded| loaded.last),
+            snapshot_last: recovered.loaded.as_ref().map_or(LogId::default(), |loaded| loaded.last),
             log: recovered.clone(),
             durable: recovered,
             lost: None,
@@ -71,7 +73,9 @@ impl View {
     #[must_use]
     pub fn acknowledged(&self, entry: LogId) -> bool {
         let lost = self.lost.as_ref().and_then(|lost| term_at(lost, entry.index));
-        self.durable_at(entry.index) == Some(entry.term) || lost == Some(entry.term) || self.kept.index >= entry.index
+        self.durable_at(entry.index) == Some(entry.term)
+            || lost == Some(entry.term)
+            || self.snapshot_last.index >= entry.index
     }
 
     /// Whether `index` is before the start of the log. All such entries are committed.
@@ -213,18 +217,18 @@ impl Observer {
     }
 
     /// Records a durable snapshot that ends at `last`.
-    pub fn kept(&mut self, id: NodeId, last: LogId) {
+    pub fn snapshot_saved(&mut self, id: NodeId, last: LogId) {
         let view = self.view_mut(id);
-        view.kept = view.kept.max(last);
+        view.snapshot_last = view.snapshot_last.max(last);
     }
 
     /// Records the permanent loss of a member's disk.
     pub fn lost(&mut self, id: NodeId) {
         let view = self.view_mut(id);
         let empty = View::new(Recovered::empty(Membership::default()), (0, 0));
-        let View { durable, kept, .. } = std::mem::replace(view, empty);
+        let View { durable, snapshot_last, .. } = std::mem::replace(view, empty);
         view.lost = Some(durable);
-        view.kept = kept;
+        view.snapshot_last = snapshot_last;
     }
 
     /// Records the end of a process, and so of its leadership.
@@ -253,7 +257,7 @@ impl Observer {
     }
 
     /// Checks the effects of a member's turn. Returns the effects of newly committed entries, each with its proposal
-    /// time.
+    /// time. `damaged` is true if the simulator has flipped a bit in the member's state.
     ///
     /// # Errors
     /// The first violated invariant.
@@ -265,14 +269,14 @@ impl Observer {
         raft: &Raft<Batch>,
         damaged: bool,
     ) -> Result<Vec<(u64, EntryEffect)>, Violation> {
-        let marks = raft.positions();
+        let positions = raft.positions();
         for write in &effects.write {
             self.wrote(now, id, write)?;
         }
-        consensus::log_indexes_are_ordered(id, &self.views[&id], &marks)?;
-        let leads = marks.leads.then_some(marks.ballot.term);
+        consensus::log_indexes_are_ordered(id, &self.views[&id], &positions)?;
+        let leads = positions.leads.then_some(positions.ballot.term);
         let view = self.view_mut(id);
-        view.term = marks.ballot.term;
+        view.term = positions.ballot.term;
         let newly = leads.filter(|_| leads != view.leads);
         view.leads = leads;
         let must_recover_to = view.must_recover_to;
@@ -280,10 +284,10 @@ impl Observer {
             corruption::lost_entries_restrict_votes(id, must_recover_to, true, None, &self.candidates)?;
             self.elected(id, term)?;
         }
-        let entry_effects = self.committed(id, raft, marks.commit)?;
+        let entry_effects = self.committed(id, raft, positions.commit)?;
         let view = self.view_mut(id);
-        view.commit = marks.commit;
-        view.applied = marks.applied;
+        view.commit = positions.commit;
+        view.applied = positions.applied;
         for (_, message) in &effects.send {
             corruption::lost_entries_restrict_votes(id, must_recover_to, false, Some(message), &self.candidates)?;
             if let PeerMessage::Raft(envelope) = message {
@@ -342,7 +346,7 @@ impl Observer {
     /// The snapshot differs from the committed state.
     pub fn received(&mut self, id: NodeId, last: LogId, hash: u128) -> Verdict {
         corruption::received_snapshots_match_committed_state(id, last, hash, &self.ledger)?;
-        self.kept(id, last);
+        self.snapshot_saved(id, last);
         Ok(())
     }
 

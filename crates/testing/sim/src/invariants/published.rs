@@ -16,7 +16,7 @@ pub fn states_are_equal_at_equal_indexes(id: NodeId, published: &Published, ledg
     let own = (published.state.hash(), published.state.revision());
     let decided = ledger.at(index).map(|decided| (decided.hash, decided.revision));
     ensure(decided == Some(own), Invariant::StatesAreEqualAtEqualIndexes, || {
-        format!("{id} after entry {index}: hash and revision {own:x?}, after what was decided {decided:x?}")
+        format!("{id} after entry {index}: hash and revision {own:x?}, expected {decided:x?}")
     })
 }
 
@@ -50,7 +50,7 @@ pub fn the_feed_has_no_gap(id: NodeId, view: &View, published: &Published, ledge
         })?;
         seen = change.revision;
         let equal = decided.next() == Some(change);
-        ensure(equal, NAME, || format!("{id}: the feed differs from what was decided at revision {seen}"))?;
+        ensure(equal, NAME, || format!("{id}: the feed differs from the committed changes at revision {seen}"))?;
     }
     let last = published.state.revision();
     ensure(seen == last, NAME, || format!("{id}: the feed ends at {seen}, the state is at {last}"))
@@ -73,9 +73,9 @@ pub fn ended_leases_have_no_rows(lease: i64, state: &State) -> Verdict {
 /// The invariant is violated.
 pub fn incremental_hashes_match_recomputed(id: NodeId, state: &State) -> Verdict {
     let running = state.hash();
-    let anew = state.recompute_hash();
-    ensure(running == anew, Invariant::IncrementalHashesMatchRecomputed, || {
-        format!("{id}: the hash is {running:x}, anew {anew:x}")
+    let recomputed = state.recompute_hash();
+    ensure(running == recomputed, Invariant::IncrementalHashesMatchRecomputed, || {
+        format!("{id}: the incremental hash is {running:x}, but the recomputed hash is {recomputed:x}")
     })
 }
 
@@ -83,6 +83,6 @@ pub fn incremental_hashes_match_recomputed(id: NodeId, state: &State) -> Verdict
 ///
 /// # Errors
 /// The invariant is violated.
-pub fn healthy_members_never_stop(id: NodeId, why: &str, reason: bool) -> Verdict {
-    ensure(reason, Invariant::HealthyMembersNeverStop, || format!("{id}: {why}"))
+pub fn healthy_members_never_stop(id: NodeId, error: &str, has_cause: bool) -> Verdict {
+    ensure(has_cause, Invariant::HealthyMembersNeverStop, || format!("{id}: {error}"))
 }

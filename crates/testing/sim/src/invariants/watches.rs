@@ -16,7 +16,7 @@ pub fn watchers_see_every_change_once(
     decided: &[RegisterChange],
 ) -> Verdict {
     ensure(received == decided, Invariant::WatchersSeeEveryChangeOnce, || {
-        format!("watcher {watcher} is told {received:?}, decided was {decided:?}")
+        format!("watcher {watcher} received {received:?}, expected {decided:?}")
     })
 }
 
@@ -27,6 +27,6 @@ pub fn watchers_see_every_change_once(
 /// The invariant is violated.
 pub fn watchers_miss_nothing(watcher: usize, through: u64, missed: &[RegisterChange]) -> Verdict {
     ensure(missed.is_empty(), Invariant::WatchersMissNothing, || {
-        format!("all up to revision {through} was handed out, watcher {watcher} was not told of {missed:?}")
+        format!("revision {through} is dispatched, but watcher {watcher} has not received {missed:?}")
     })
 }

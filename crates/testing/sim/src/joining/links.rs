@@ -9,7 +9,7 @@ use super::World;
 use super::pods::{Pod, Process, protocols};
 use crate::handshake::{Greeting, Receiver, Refusal};
 
-/// One direction. Two pods are connected while both directions exist.
+/// One direction of a connection. Two pods are connected while both directions exist.
 #[derive(Default)]
 pub(super) struct Link {
     messages: VecDeque<(u64, PeerMessage)>,
@@ -105,7 +105,7 @@ impl World {
                 if has_data && self.pods[pod].is_wanted {
                     // The pod could reach only a leader that never saw the lost folder. The manual leaves this case to
                     // an operator.
-                    self.count("folders emptied by a person");
+                    self.count("folders emptied by an operator");
                     self.lose_volume(self.pods[pod].id);
                 }
             }
@@ -114,7 +114,7 @@ impl World {
                 // too.
                 let is_lost = |process: &Process| ![0, process.peers.ensemble_id].contains(&self.members.ensemble_id);
                 if self.pods[pod].process.as_ref().is_some_and(is_lost) {
-                    self.count("lost foundings emptied by a person");
+                    self.count("lost foundings emptied by an operator");
                     self.lose_volume(self.pods[pod].id);
                 }
             }

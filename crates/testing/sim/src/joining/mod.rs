@@ -153,6 +153,7 @@ impl World {
         self.run_faults_and_recover()
     }
 
+    /// Starts a second pod with the ID of a member that still runs.
     fn start_a_second_holder(&mut self) -> Verdict {
         self.scale(3);
         self.run_faults_and_recover()?;
@@ -207,7 +208,7 @@ impl World {
         let time = self.rng.below(4 * REPLACE_AFTER);
         self.faults_until = self.now + time;
         self.pass(time)?;
-        self.until("the ensemble heals", |world| world.is_healthy())?;
+        self.until("the ensemble is healthy", |world| world.is_healthy())?;
         let before = self.acknowledged.len();
         self.until("a write is acknowledged", |world| world.acknowledged.len() > before)?;
         let registers = self.acknowledged.clone();
@@ -236,7 +237,7 @@ impl World {
         let deadline = self.now + RECOVERS_WITHIN;
         while !holds(self) {
             if self.now > deadline {
-                return Err(format!("it does not happen that {event}"));
+                return Err(format!("timed out waiting until {event}"));
             }
             self.pass(STEP)?;
         }
@@ -260,7 +261,7 @@ impl World {
         Ok(())
     }
 
-    /// One fault, most often for the leader or for a member that has no vote yet.
+    /// Injects one fault, most often for the leader or for a member that has no vote yet.
     fn inject_fault(&mut self) {
         let votes = |pod: &Pod| self.members.get(pod.volume.number).is_some_and(|entry| entry.voter);
         let joining: Vec<usize> = (0..self.pods.len()).filter(|pod| !votes(&self.pods[*pod])).collect();
@@ -309,7 +310,7 @@ impl World {
         };
         let seats: Vec<Seat> = status.members.iter().map(seat).collect();
         let Ok(Some(next)) = next_removal(&seats, size) else { return };
-        let id = status.members.iter().map(|member| member.id).find(|id| id_of(*id) == next).expect("it has a seat");
+        let id = status.members.iter().map(|member| member.id).find(|id| id_of(*id) == next).expect("a listed member");
         self.removable.insert(id);
         self.post(pod, Event::Change { tag: RequestTag(0), change: MembershipChange::Remove { id } });
     }

@@ -44,7 +44,7 @@ pub(super) struct Process {
     pub(super) member: Member,
     pub(super) role: MemberRole,
     pub(super) peers: Peers,
-    /// Peers that were added after `peers`, and have dialled.
+    /// New members that have connected, but that `peers` does not list yet.
     pub(super) guests: BTreeSet<NodeId>,
     /// The pod at the other end of each connection.
     pub(super) connected: BTreeMap<NodeId, usize>,
@@ -116,7 +116,7 @@ impl World {
         });
     }
 
-    /// Changes the file and the number of pods. Volumes stay, and running pods are not restarted.
+    /// Changes the configuration and the number of pods. Volumes stay, and running pods are not restarted.
     pub(super) fn scale(&mut self, size: u64) {
         self.listed = size;
         (self.pods.len() as u64 + 1..=size).for_each(|id| self.add_pod(id));
@@ -217,8 +217,8 @@ impl World {
         let Pod { process: Some(process), volume, .. } = &mut self.pods[pod] else { return Ok(()) };
         let number = volume.number;
         let has_data = process.member.raft().last().index.0 > 0;
-        if let Some(why) = effects.fatal {
-            return Err(format!("{number} stops: {why}"));
+        if let Some(reason) = effects.fatal {
+            return Err(format!("{number} stops: {reason}"));
         }
         assert!(effects.send_snapshot.is_empty() && effects.save_snapshot.is_none(), "the logs stay short");
         process.inbox.extend(effects.jobs.into_iter().map(node::Job::run));
@@ -241,9 +241,9 @@ impl World {
         effects.send.into_iter().for_each(|(to, message)| self.send(pod, to, message));
         effects.publish.map_or(Ok(()), |published| self.observe(&published.members, published.index))?;
         effects.answers.into_iter().for_each(|(tag, answer)| self.answered(pod, tag.0, answer.ok()));
-        if let Some(why) = effects.retired {
+        if let Some(reason) = effects.retired {
             if !self.removable.contains(&number) {
-                return Err(format!("{number} stops although its volume was never lost: {why}"));
+                return Err(format!("{number} stops although its volume was never lost: {reason}"));
             }
             self.pods[pod].was_removed = true;
             self.count("removed members that stopped");

@@ -169,8 +169,8 @@ impl Machines {
         let cost = Work { rows_written: work.rows_written.min(2 * BULK_ROWS), ..work }.cost();
         let end = now.nanoseconds + cost * PER_COST + (machine.member.replayed() - replayed) * PER_BYTE / 10;
         machine.busy_until = end;
-        if let Some(why) = effects.fatal {
-            return Err(format!("{id} stops: {why}"));
+        if let Some(error) = effects.fatal {
+            return Err(format!("{id} stops: {error}"));
         }
         if let Some(rows) = effects.publish.map(|published| published.state.len(BULK) as u64)
             && !rows.is_multiple_of(BULK_ROWS)
@@ -216,6 +216,6 @@ impl Machines {
     }
 
     fn machine(&mut self, id: NodeId) -> &mut Machine {
-        self.machines.get_mut(&id).expect("it is a member")
+        self.machines.get_mut(&id).expect("each member has a machine")
     }
 }

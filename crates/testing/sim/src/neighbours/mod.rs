@@ -23,7 +23,7 @@ use self::protocols::{GREEDY, GreedyLoad, LEASE, QUIET, SPREAD_ROWS, has_note, k
 use crate::clock::{MILLISECOND, SECOND};
 use crate::rng::Rng;
 
-/// The longest wait of a quiet write. One greedy request takes up to a second on these machines.
+/// The longest wait of a quiet write, in nanoseconds. One greedy request takes up to a second on these machines.
 pub const LONGEST_WAIT: u64 = 150 * MILLISECOND;
 
 /// The times at which the load begins and ends, and at which the members must be equal, in nanoseconds.
@@ -54,7 +54,7 @@ enum Pending {
 struct Run {
     machines: Machines,
     rng: Rng,
-    asked: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, Pending>,
     tags: u64,
     /// For each member: whether its quiet client waits, and the stream and the open requests of its greedy client.
     quiet: [bool; 3],
@@ -77,7 +77,7 @@ pub fn run(seed: u64, isolation: bool) -> Result<Outcome, String> {
     let mut run = Run {
         machines: Machines::new(&mut rng, isolation),
         rng,
-        asked: BTreeMap::new(),
+        pending: BTreeMap::new(),
         tags: 3,
         quiet: [false; 3],
         greedy: [(1, 0), (2, 0), (3, 0)],
@@ -88,14 +88,14 @@ pub fn run(seed: u64, isolation: bool) -> Result<Outcome, String> {
         outcome: Outcome::default(),
     };
     while run.machines.now < SETTLED {
-        let went_on = run.machines.tick().and_then(|answers| run.go_on(answers));
+        let went_on = run.machines.tick().and_then(|answers| run.advance(answers));
         went_on.map_err(|broken| format!("after {} ms: {broken}", run.machines.now / MILLISECOND))?;
     }
     run.judge()
 }
 
 impl Run {
-    fn go_on(&mut self, answers: Vec<Answered>) -> Result<(), String> {
+    fn advance(&mut self, answers: Vec<Answered>) -> Result<(), String> {
         answers.into_iter().try_for_each(|answer| self.answered(answer))?;
         let now = self.machines.now;
         if now < BEGIN || !now.is_multiple_of(20 * MILLISECOND) {
@@ -105,7 +105,7 @@ impl Run {
         if std::mem::replace(&mut self.term, term) != term && now > BEGIN && self.is_calm(now) {
             return Err(format!("the leader is lost without a fault, in term {term}"));
         }
-        self.strike();
+        self.inject_fault();
         for (client, id) in MEMBERS.into_iter().enumerate() {
             let tag = self.tag();
             self.machines.post(id, Event::Renew { tag, lease: LEASE });
@@ -122,7 +122,7 @@ impl Run {
         self.fault.0 == 0 || since > self.fault.1 + DISTURBED
     }
 
-    fn strike(&mut self) {
+    fn inject_fault(&mut self) {
         let now = self.machines.now;
         if now >= self.fault.1 {
             self.machines.cut(None);
@@ -143,7 +143,7 @@ impl Run {
         }
         let tag = self.tag();
         let request = Bytes::copy_from_slice(&tag.0.to_be_bytes());
-        self.asked.insert(tag.0, Pending::Quiet { at: self.machines.now, client });
+        self.pending.insert(tag.0, Pending::Quiet { at: self.machines.now, client });
         self.machines.post(id, Event::Submit { tag, protocol: QUIET, client: 1, stream: StreamId::NONE, request });
     }
 
@@ -155,7 +155,7 @@ impl Run {
         for greed in std::iter::once(greed).chain(std::iter::repeat_n(GreedyLoad::Flood, floods)) {
             let tag = self.tag();
             let request = greed.encode(stream, tag.0);
-            self.asked.insert(tag.0, Pending::Greedy { greed, stream, client });
+            self.pending.insert(tag.0, Pending::Greedy { greed, stream, client });
             self.greedy[client].1 += 1;
             self.machines
                 .post(id, Event::Submit { tag, protocol: GREEDY, client: 2, stream: StreamId(stream), request });
@@ -163,7 +163,7 @@ impl Run {
     }
 
     fn answered(&mut self, (tag, answer): Answered) -> Result<(), String> {
-        match self.asked.remove(&tag) {
+        match self.pending.remove(&tag) {
             Some(Pending::Quiet { at, client }) => {
                 self.quiet[client] = false;
                 self.acknowledged.extend(answer.is_ok().then_some(tag));
@@ -196,7 +196,7 @@ impl Run {
         let states = MEMBERS.map(|id| self.machines.member(id).published().state);
         let state = &states[0];
         let rules = [
-            (self.asked.is_empty(), "a request is never answered"),
+            (self.pending.is_empty(), "a request is never answered"),
             (states.iter().all(|other| other.recompute_hash() == state.hash()), "the members differ"),
             (state.lease(LEASE).is_some(), "the lease that is kept alive has ended"),
             (kept_order(state), "a request overtakes an earlier one of its stream"),
@@ -212,7 +212,7 @@ impl Run {
                     self.outcome.unfinished += u64::from((1..SPREAD_ROWS).contains(&rows));
                 }
                 (_, rows) => {
-                    return Err(format!("request {tag} has {rows:?} rows of its steps, and was told {answer:?}"));
+                    return Err(format!("request {tag} has {rows:?} rows of its steps, but its reply was {answer:?}"));
                 }
             }
         }

@@ -20,7 +20,7 @@ use crate::rng::Rng;
 const STEP: u64 = 25;
 /// The time between two requests to join.
 const JOIN_EVERY: u64 = 250;
-/// Rounds of turns within one step of the clock.
+/// The most turns (iterations of the event loop) of one member within one step of the clock.
 const ROUNDS_MAX: usize = 64;
 
 pub(super) struct Cluster {
@@ -32,7 +32,7 @@ pub(super) struct Cluster {
     pub(super) moved_aside: Vec<DataFolder>,
     /// Machines that reach no other.
     pub(super) isolated: BTreeSet<usize>,
-    /// The last write that was sent.
+    /// The register of the last write. Each write sets a new register, which identifies the write.
     pub(super) written: Register,
     /// The acknowledged writes, each with whether its loss was reported.
     pub(super) acknowledged: BTreeMap<Register, bool>,
@@ -46,7 +46,7 @@ pub(super) fn value(register: Register) -> u64 {
 }
 
 impl Cluster {
-    /// Three members that serve.
+    /// Starts three members, and waits for a leader.
     pub(super) fn new() -> Verdict<Cluster> {
         let mut rng = Rng::new(1);
         let machines = (1..=3).map(|id| Machine::new(id, DataFolder::empty(NodeId(id), &mut rng))).collect();
@@ -173,20 +173,20 @@ impl Cluster {
         Ok(())
     }
 
-    /// False if the member had nothing to do.
+    /// Runs a member's turn. Returns false if the member had nothing to do.
     fn turn(&mut self, machine: usize) -> Verdict<bool> {
         let now = self.clock();
         match self.machines[machine].turn(now) {
             Ok(None) => return Ok(false),
             Ok(Some(effects)) => self.carry_out(machine, effects)?,
-            Err(why) => self.crash(machine, &why)?,
+            Err(error) => self.crash(machine, &error)?,
         }
         Ok(true)
     }
 
     /// Handles a member's fatal error: restarts the member if the crash was expected, and fails otherwise.
-    fn crash(&mut self, machine: usize, why: &str) -> Verdict {
-        self.crashes.take_if(|expected| *expected == machine).ok_or(format!("m{} stops: {why}\n", machine + 1))?;
+    fn crash(&mut self, machine: usize, error: &str) -> Verdict {
+        self.crashes.take_if(|expected| *expected == machine).ok_or(format!("m{} stops: {error}\n", machine + 1))?;
         self.restart_after_crash(machine);
         Ok(())
     }
@@ -228,12 +228,12 @@ impl Cluster {
             self.post(machine, Event::SnapshotSent { to, at: raft::LogId::default(), delivered: false });
             return Ok(());
         };
-        let order = SnapshotRequest { meta: meta.clone(), state: state.clone(), alone: false };
-        let saved = self.machines[other].folder.disk.snapshots().and_then(|snapshots| snapshots.save(&order));
+        let request = SnapshotRequest { meta: meta.clone(), state: state.clone(), alone: false };
+        let saved = self.machines[other].folder.disk.snapshots().and_then(|snapshots| snapshots.save(&request));
         self.post(machine, Event::SnapshotSent { to, at: meta.last, delivered: saved.is_ok() });
         match saved {
             Ok(()) => self.post(other, Event::SnapshotReceived { meta, state: Box::new(state) }),
-            Err(why) => self.crash(other, &why.to_string())?,
+            Err(error) => self.crash(other, &error.to_string())?,
         }
         Ok(())
     }
@@ -263,7 +263,8 @@ impl Cluster {
                     }
                 } else if [self.dial(one, other), self.dial(other, one)] == [true; 2] {
                     for (end, far, peer) in [(one, other, numbers[1]), (other, one, numbers[0])] {
-                        let process = self.machines[end].process.as_mut().expect("it has dialled");
+                        let process =
+                            self.machines[end].process.as_mut().expect("a machine that has dialled has a process");
                         process.connected.insert(peer, far);
                         let release = Release::own(&protocols(), NEWEST_VERSION);
                         process.inbox.extend([Event::PeerRelease { peer, release }, Event::Connected(peer)]);

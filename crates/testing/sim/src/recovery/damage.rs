@@ -70,7 +70,7 @@ pub(super) fn merged_folders() -> Verdict<Case> {
 
 fn with_writes(count: usize, padding: u16) -> Verdict<(Cluster, usize)> {
     let mut cluster = Cluster::new()?;
-    let leader = cluster.leader().expect("a new cluster has one");
+    let leader = cluster.leader().expect("a new cluster has a leader");
     (0..count).try_for_each(|_| cluster.write(leader, padding).map(drop))?;
     assert_eq!(cluster.acknowledged.len(), count);
     Ok((cluster, leader))
@@ -200,7 +200,7 @@ pub(super) const FILE_CASES: u64 = 1000;
 pub(super) const LONG_LOG: usize = 190;
 
 impl FileFault {
-    fn strike(self, machine: &Machine, last: Register) {
+    fn inject(self, machine: &Machine, last: Register) {
         let [log, snapshots] = machine.folder.disk.handles();
         let segments: Vec<String> = log.names().into_iter().filter(|name| generation_of(name).is_some()).collect();
         let saved: Vec<String> = snapshots.names().into_iter().filter(|name| name.starts_with("snapshot-")).collect();
@@ -239,12 +239,12 @@ pub(super) fn files() -> Verdict<Case> {
 fn with_file_faults(intact: &Cluster, number: u64) -> Cluster {
     let cluster = intact.killed(number);
     for (machine, digit) in cluster.machines.iter().zip([number / 100, number / 10, number]) {
-        FILE_FAULTS[usize::try_from(digit % 10).expect("a digit")].strike(machine, cluster.written);
+        FILE_FAULTS[usize::try_from(digit % 10).expect("a digit")].inject(machine, cluster.written);
     }
     cluster
 }
 
-/// Cases of `entries`: each member lacks another entry, two lack the last one, and no member has the second one.
+/// Cases of `entries`: each member lacks a different entry, two lack the last one, and no member has the second one.
 const REPAIRS_OF_ENTRIES: [u64; 3] = [0x421, 0x881, 0x222];
 /// Cases of `files`: all lack a covered segment, and two need the snapshot of the third.
 const REPAIRS_OF_FILES: [u64; 3] = [111, 947, 338];

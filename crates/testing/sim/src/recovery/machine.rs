@@ -21,12 +21,13 @@ pub(super) struct Machine {
     pub(super) process: Option<Process>,
     /// The error of the last start, if that start failed.
     pub(super) refusal: Option<String>,
-    /// The machine was split off to rehearse a recovery, so production clients do not use it.
+    /// The machine is a *drill*: it was split off to rehearse a recovery, so production clients do not use it.
     pub(super) is_drill: bool,
 }
 
 pub(super) struct DataFolder {
     pub(super) disk: Disk,
+    /// The folder's member number in Raft. Unlike the ID, a number is never reused.
     pub(super) number: NodeId,
     /// The random number by which peers recognize this folder.
     pub(super) identity: u64,
@@ -38,6 +39,7 @@ pub(super) struct Process {
     pub(super) member: Member,
     pub(super) inbox: Vec<Event>,
     pub(super) peers: Peers,
+    /// New members that have connected, but that `peers` does not list yet.
     pub(super) guests: BTreeSet<NodeId>,
     /// The machine at the other end of each connection.
     pub(super) connected: BTreeMap<NodeId, usize>,
@@ -76,7 +78,7 @@ impl DataFolder {
         let folder = DataFolder::empty(options.id, rng);
         let [log, snapshots] = folder.disk.handles();
         let open = |name: &str| Ok(if name == LOG_FOLDER { log.clone() } else { snapshots.clone() });
-        beginning.write(options, &protocols(), salt(rng), open).map_err(|why| why.to_string())?;
+        beginning.write(options, &protocols(), salt(rng), open).map_err(|error| error.to_string())?;
         Ok(folder)
     }
 }
@@ -113,7 +115,7 @@ impl Machine {
         }
     }
 
-    /// Starts the process, or notes why it does not start.
+    /// Starts the process with the IDs 1 to `listed` in its configuration. Stores an error in `refusal`.
     pub(super) fn start(&mut self, listed: u64, now: Now, rng: &mut Rng) {
         let options = self.options(1..=listed);
         let found = self.folder.disk.recover(&options, &protocols(), salt(rng));
@@ -130,7 +132,7 @@ impl Machine {
         self.process = Some(Process { member, inbox: Vec::new(), peers, guests, connected });
     }
 
-    /// Runs a turn if one is due, and does its work on the disk. The other effects are the caller's.
+    /// Runs a turn if one is due, and does its work on the disk. Returns the remaining effects.
     ///
     /// # Errors
     /// The member has to stop.
@@ -152,16 +154,16 @@ impl Machine {
         if disk.begin().0 {
             match disk.finish() {
                 Written::Durable(ticket, _, None) => process.inbox.push(Event::Written(ticket)),
-                Written::Durable(.., Some(why)) | Written::Failed(why) => return Err(why),
+                Written::Durable(.., Some(error)) | Written::Failed(error) => return Err(error),
                 Written::Waits => unreachable!("these disks have no limit"),
             }
         }
         if let Some(starts) = effects.save_term_starts.take() {
             let saved = disk.snapshots().and_then(|snapshots| snapshots.save_term_starts(&starts));
-            saved.map_err(|why| why.to_string())?;
+            saved.map_err(|error| error.to_string())?;
         }
-        if let Some(order) = effects.save_snapshot.take() {
-            disk.begin_snapshot(order);
+        if let Some(request) = effects.save_snapshot.take() {
+            disk.begin_snapshot(request);
             process.inbox.push(Event::SnapshotWritten { meta: disk.finish_snapshot()? });
         }
         if let Some(peers) = effects.peers.take() {

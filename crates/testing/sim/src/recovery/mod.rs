@@ -4,7 +4,7 @@
 //! | module | job |
 //! |---|---|
 //! | `cluster`, `machine` | members with `membership.auto_join`, their connections and their disks |
-//! | `oracle` | the one rule that judges every case |
+//! | `oracle` | the rule: each acknowledged write is served, or its loss is reported and no copy is erased |
 //! | `damage` | the families of damaged entries and files, of crashes during a repair, and of second faults |
 //! | `sequences` | the family of lost disks, old copies, joins, drills, recoveries and restores |
 
@@ -59,7 +59,7 @@ impl Family {
     /// Runs these cases.
     ///
     /// # Errors
-    /// The first one that breaks the rule, and the command that repeats it.
+    /// The first case that breaks the rule of `oracle`, and the command that repeats it.
     pub fn run(&self, numbers: impl IntoIterator<Item = u64>) -> Result<Tally, String> {
         let case = (self.prepare)()?;
         let name = self.name;

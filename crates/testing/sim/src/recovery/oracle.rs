@@ -79,7 +79,7 @@ impl Cluster {
             if must_repair {
                 return Err(format!("write {register} is not served, although each write had an intact copy"));
             }
-            let was_named = self.acknowledged.get_mut(register).expect("it is acknowledged");
+            let was_named = self.acknowledged.get_mut(register).expect("the write is acknowledged");
             *was_named |= names_a_loss;
             if !*was_named && !lacks_members {
                 return Err(format!("write {register} is not served, and no status says so"));

@@ -172,15 +172,15 @@ impl Cluster {
         let mut survivors = Vec::new();
         for source in sources {
             let [log, snapshots] = self.machines[*source].folder.disk.handles();
-            survivors.extend(Survivor::read(log, snapshots, &protocols()).map_err(|why| why.to_string())?);
+            survivors.extend(Survivor::read(log, snapshots, &protocols()).map_err(|error| error.to_string())?);
         }
-        let history = History::of(&mut survivors, &options, &protocols()).map_err(|why| why.to_string())?;
+        let history = History::of(&mut survivors, &options, &protocols()).map_err(|error| error.to_string())?;
         if history.last.1 == 0 {
             return Ok(None);
         }
         let names_a_loss = history.lost.is_some() || !history.conflicts.is_empty();
         let beginning =
-            history.into_beginning(&options, self.clock().unix_milliseconds).map_err(|why| why.to_string())?;
+            history.into_beginning(&options, self.clock().unix_milliseconds).map_err(|error| error.to_string())?;
         let folder = DataFolder::founded(beginning, &options, &mut self.rng)?;
         self.moved_aside.push(std::mem::replace(&mut self.machines[machine].folder, folder));
         Ok(Some(names_a_loss))
@@ -190,7 +190,7 @@ impl Cluster {
     /// reported loss, because the command prints where the backup ends.
     fn restore(&mut self) -> Verdict {
         let Some(leader) = self.leader() else { return Ok(()) };
-        let state = self.member(leader).expect("it leads").published().state;
+        let state = self.member(leader).expect("the leader runs").published().state;
         let saved = self.written;
         self.write(leader, 0)?;
         self.acknowledged.range_mut(saved + 1..).for_each(|(_, was_named)| *was_named = true);

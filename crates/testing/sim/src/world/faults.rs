@@ -298,7 +298,7 @@ impl World {
             Fault::SyncError => self.hosts.host(id).disk.fail_next(Operation::Sync, io::ErrorKind::Other),
             Fault::SnapshotError => {
                 let operations = [Operation::Create, Operation::Write, Operation::Sync, Operation::Rename];
-                let operation = self.scheduler.rng().pick(&operations).expect("there are some");
+                let operation = self.scheduler.rng().pick(&operations).expect("the list is not empty");
                 self.hosts.host(id).disk.fail_next_of_snapshot(operation, io::ErrorKind::Other);
             }
             _ => {
@@ -378,7 +378,7 @@ impl World {
         }
         let now = self.scheduler.now();
         let host = self.hosts.host(id);
-        let place = match fault {
+        let folder = match fault {
             Fault::RotInLog => Folder::Log,
             Fault::RotInSnapshot => Folder::Snapshots,
             _ if host.rng.percent(60) => Folder::Log,
@@ -387,21 +387,21 @@ impl World {
         let disk = &mut host.disk;
         let rng = &mut host.rng;
         let done = match fault {
-            Fault::RotInLog | Fault::RotInSnapshot => disk.rot(place, rng),
-            Fault::LostWrite => disk.misdirect_next(place, false, rng),
-            Fault::MisdirectedWrite => disk.misdirect_next(place, true, rng),
+            Fault::RotInLog | Fault::RotInSnapshot => disk.rot(folder, rng),
+            Fault::LostWrite => disk.misdirect_next(folder, false, rng),
+            Fault::MisdirectedWrite => disk.misdirect_next(folder, true, rng),
             Fault::ReadError => {
-                disk.fail_next_read(place);
-                Some(format!("the next read of {place:?} fails"))
+                disk.fail_next_read(folder);
+                Some(format!("the next read of {folder:?} fails"))
             }
-            _ => disk.lose_sectors(place, rng),
+            _ => disk.lose_sectors(folder, rng),
         };
         let Some(done) = done else { return };
         host.corrupted = Some(now);
         host.read_fails = fault == Fault::ReadError;
         let has_unreadable_file = fault == Fault::LostSectors && host.disk.has_unreadable_file();
         self.recorder.coverage().count("disks corrupted");
-        self.recorder.trace_member(id, || format!("its disk is harmed: {done}"));
+        self.recorder.trace_member(id, || format!("its disk is corrupted: {done}"));
         if has_unreadable_file {
             // Force a restart, to test recovery with an unreadable file.
             self.die(id, Death::Killed, SECOND);

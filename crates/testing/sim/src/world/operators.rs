@@ -100,7 +100,7 @@ impl World {
             host.present = true;
             host.options.members = all.iter().copied().map(address).collect();
             self.hosts.add(host);
-            self.recorder.coverage().count("ids given again");
+            self.recorder.coverage().count("IDs reused");
             let wait = self.scheduler.rng().below(2 * SECOND);
             self.scheduler.after(wait, Action::Start { id, incarnation: 0 });
         }
@@ -123,7 +123,7 @@ impl World {
     }
 
     fn command(&mut self, command: Command, change: MembershipChange) {
-        self.recorder.trace("operator", || format!("orders {command:?}"));
+        self.recorder.trace("operator", || format!("sends {command:?}"));
         self.send_to_random_member(command, |tag| Event::Change { tag, change });
     }
 
@@ -131,7 +131,7 @@ impl World {
         let members = self.observer.members();
         let up: Vec<NodeId> = members.into_iter().filter(|id| self.hosts[id].process.is_some()).collect();
         if let Some(id) = self.scheduler.rng().pick(&up) {
-            self.recorder.coverage().count("orders given");
+            self.recorder.coverage().count("operator commands sent");
             self.clients.post(
                 id,
                 Waiter::Command(command),
@@ -182,10 +182,10 @@ impl World {
     }
 
     /// Checks that a member that stops as removed really was removed, and shuts its host down.
-    pub(super) fn retire(&mut self, id: NodeId, why: &str) -> Verdict {
+    pub(super) fn retire(&mut self, id: NodeId, reason: &str) -> Verdict {
         let membership = self.observer.ledger().membership();
         ensure(!membership.contains(id), Invariant::HealthyMembersNeverStop, || {
-            format!("{id} belongs to {:?} and stops: {why}", membership.members())
+            format!("{id} belongs to {:?} and stops: {reason}", membership.members())
         })?;
         self.recorder.coverage().count("members that left");
         self.decommission(id, Death::Stopped);

@@ -11,12 +11,12 @@ const MESSAGES: [&str; 10] = [
     "requests to leaders",
     "replies of leaders",
     "keepalives forwarded",
-    "pings and their answers",
+    "pings and their replies",
     "hashes compared",
-    "states asked for",
+    "repair messages",
     "reports of disk space",
     "reports of entries on all disks",
-    "deltas announced, and their answers",
+    "deltas announced, and their replies",
 ];
 
 /// A callback that receives each line of the trace.

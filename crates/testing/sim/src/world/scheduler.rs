@@ -71,7 +71,7 @@ impl Scheduler {
         self.rng.magnitude(30 * MILLISECOND, self.fault_span)
     }
 
-    /// Cancels the scheduled steps and ends of all faults.
+    /// Cancels each scheduled `FaultStep` and `EndFault`.
     pub(super) fn cancel_faults(&mut self) {
         self.epoch += 1;
     }

@@ -86,8 +86,8 @@ impl World {
                     return ensure(true, Invariant::EnsembleConvergesAfterFaults, String::new);
                 }
                 None => {}
-                Some(why) if self.scheduler.now() >= end => {
-                    return Err(violation(Invariant::EnsembleConvergesAfterFaults, why));
+                Some(reason) if self.scheduler.now() >= end => {
+                    return Err(violation(Invariant::EnsembleConvergesAfterFaults, reason));
                 }
                 Some(_) => converged_since = None,
             }
@@ -112,7 +112,7 @@ impl World {
         }
         self.recorder
             .coverage()
-            .greatest("most milliseconds without a leader that died", (self.scheduler.now() - died) / MILLISECOND);
+            .greatest("most milliseconds to replace a dead leader", (self.scheduler.now() - died) / MILLISECOND);
         let incarnation = self.hosts[&leader].incarnation;
         self.scheduler.after(0, Action::Start { id: leader, incarnation });
         self.converge()
@@ -180,7 +180,7 @@ impl World {
     }
 
     fn health(&self) -> String {
-        self.convergence_obstacle().unwrap_or_else(|| "otherwise all is well".into())
+        self.convergence_obstacle().unwrap_or_else(|| "the ensemble has converged".into())
     }
 
     /// Checks that all leases expire in time, now that clients send no keepalives. Leadership moves several times
@@ -198,7 +198,7 @@ impl World {
         while self.scheduler.now() < end && self.observer.ledger().reference().lease_count() > 0 {
             if self.scheduler.now() >= change_at {
                 self.send_to_random_member(Command::Lead, |tag| Event::Lead { tag, to: None });
-                self.recorder.coverage().count("hand-overs while leases run out");
+                self.recorder.coverage().count("leadership transfers while leases expire");
                 change_at += period;
                 end += 2 * self.plan.election_timeout();
             }
@@ -232,7 +232,7 @@ impl World {
 
     pub(super) fn finish_counting(&mut self) {
         self.recorder.coverage().add("elections won", self.observer.elections());
-        self.recorder.coverage().add("entries decided", self.observer.ledger().last().0);
+        self.recorder.coverage().add("entries committed", self.observer.ledger().last().0);
         self.recorder.coverage().add("entries overwritten", self.observer.overwritten());
         self.recorder.coverage().add("seeds", 1);
         self.recorder.coverage().add_checks(take_check_counts());
@@ -277,7 +277,7 @@ impl World {
         ensure(corrupted.is_empty(), Invariant::CorruptedDisksAreRepaired, || {
             let must_recover_to: Vec<_> =
                 corrupted.iter().map(|(id, _)| self.observer.view(*id).must_recover_to).collect();
-            format!("{corrupted:?} are still harmed after {REPAIR_WITHIN_SECONDS} s, and owe {must_recover_to:?}")
+            format!("{corrupted:?} are corrupted after {REPAIR_WITHIN_SECONDS} s, and need {must_recover_to:?}")
         })
     }
 
@@ -292,7 +292,7 @@ impl World {
             let found = host.disk.dry_run_recovery(&host.options, &self.protocols, seed);
             let found = must(found, Invariant::DisksAreIntactAtTheEnd, || id.to_string())?;
             self.observer.check_final_disk(id, &found)?;
-            self.recorder.coverage().count("disks that ended whole");
+            self.recorder.coverage().count("disks intact at the end");
         }
         Ok(())
     }
@@ -311,7 +311,7 @@ impl World {
         let damaged: Vec<NodeId> =
             self.hosts.iter().filter(|(_, host)| host.damaged.is_some()).map(|(id, _)| *id).collect();
         ensure(damaged.is_empty(), Invariant::StateDivergenceIsDetected, || {
-            format!("the state of {damaged:?} differs from all others, and nobody has noticed")
+            format!("the state of {damaged:?} has diverged, and no member has detected it")
         })
     }
 

@@ -134,12 +134,12 @@ impl Transfers {
                 hosts.snapshot_sent(from, to, file.meta.last, true, scheduler, recorder);
                 return Ok(());
             }
-            Progress::Broke(at, why) => {
+            Progress::Broke(at, error) => {
                 recorder.coverage().count("snapshots whose connection broke");
                 sending.stage = if sending.attempts.broke(at) { Stage::Dialling } else { Stage::GivenUp };
                 let step = match sending.stage {
-                    Stage::GivenUp => SnapshotTransferStep::Failed { why },
-                    _ => SnapshotTransferStep::Broke { at, why },
+                    Stage::GivenUp => SnapshotTransferStep::Failed { why: error },
+                    _ => SnapshotTransferStep::Broke { at, why: error },
                 };
                 hosts.report_transfer(from, to, true, step, scheduler);
                 PAUSE
@@ -253,7 +253,7 @@ impl Transfers {
         let host = hosts.host(to);
         let partial = host.process.as_mut().and_then(|process| process.partial.as_mut());
         let Some(partial) = partial.filter(|partial| partial.at() == at) else {
-            return Err(io::Error::other("the receiver is with another snapshot"));
+            return Err(io::Error::other("the receiver expects another snapshot"));
         };
         host.disk.snapshots()?.receive(partial.file_mut(), &piece)?;
         partial.received(piece.len() as u64);
@@ -279,10 +279,10 @@ impl Transfers {
         let (meta, state) = match kept {
             Ok(kept) => kept,
             Err(problem) => {
-                recorder.coverage().count("snapshots refused when they were across");
-                let why = problem.to_string();
-                hosts.report_transfer(to, from, false, SnapshotTransferStep::Failed { why: why.clone() }, scheduler);
-                return Ok(Progress::Broke(file.length, why));
+                recorder.coverage().count("snapshots rejected after their transfer");
+                let error = problem.to_string();
+                hosts.report_transfer(to, from, false, SnapshotTransferStep::Failed { why: error.clone() }, scheduler);
+                return Ok(Progress::Broke(file.length, error));
             }
         };
         recorder.coverage().count("snapshots received");

@@ -63,16 +63,16 @@ impl World {
         self.recorder.count_turn();
         self.hosts.update_repair_state(id, &self.scheduler, &self.observer, &mut self.recorder);
         self.clients.record_entry_effects(entry_effects, &mut self.recorder)?;
-        if let Some(why) = &effects.fatal {
+        if let Some(reason) = &effects.fatal {
             let damaged = self.hosts.host(id).damaged.is_some();
-            published::healthy_members_never_stop(id, why, log_failed || damaged)?;
+            published::healthy_members_never_stop(id, reason, log_failed || damaged)?;
             self.hosts.noticed(id, &self.scheduler, &mut self.recorder);
         }
         let fatal = effects.fatal.is_some();
         let retired = effects.retired.clone();
         self.carry_out(id, effects)?;
-        if let Some(why) = retired {
-            return self.retire(id, &why);
+        if let Some(reason) = retired {
+            return self.retire(id, &reason);
         }
         if stops || fatal || self.hosts.would_spread_damage(id, &self.observer) {
             let death = if stops { Death::Stopped } else { Death::Killed };
@@ -169,11 +169,11 @@ impl World {
             self.scheduler.after(SECOND, Action::Start { id, incarnation });
             return Ok(());
         }
-        if let Err(why) = &recovered
+        if let Err(reason) = &recovered
             && corrupted
         {
             self.scheduler.after(SECOND, Action::Start { id, incarnation });
-            return self.hosts.start_refused(id, why, &mut self.recorder);
+            return self.hosts.start_refused(id, reason, &mut self.recorder);
         }
         let recovered = must(recovered, Invariant::MembersCanRestart, || id.to_string())?;
         host.start_interrupted = false;
@@ -234,7 +234,7 @@ impl World {
             Death::Killed => "kills",
             Death::PowerLost => "power losses",
         });
-        self.recorder.coverage().count_if(busy && death != Death::Stopped, "deaths during a write");
+        self.recorder.coverage().count_if(busy && death != Death::Stopped, "crashes during a write");
         self.recorder.trace_member(id, || {
             format!("ends ({death:?}{}), back in {} ms", if busy { ", while writing" } else { "" }, away / MILLISECOND)
         });

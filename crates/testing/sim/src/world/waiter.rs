@@ -12,8 +12,8 @@ pub(super) enum Waiter {
     Read { client: usize, request: RequestId, register: Register, acknowledged_before: u64 },
     /// An operator's command.
     Command(Command),
-    /// A renewal of a lease, or a query of its remaining TTL.
-    Lease { client: usize, lease: i64, sent_at: u64, kept: bool },
+    /// A renewal of a lease, or a query of its remaining TTL if `renews` is false.
+    Lease { client: usize, lease: i64, sent_at: u64, renews: bool },
 }
 
 impl Waiter {

@@ -179,7 +179,7 @@ impl Watchers {
                     }
                 }
                 Delivery::Lost { .. } => {
-                    recorder.coverage().count("watchers that lost their place");
+                    recorder.coverage().count("watchers whose mailbox lost changes");
                     // The next poll resumes from the history, after the cursor.
                     self.all[watcher].connection = None;
                     return Ok(());

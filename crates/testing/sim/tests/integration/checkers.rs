@@ -253,7 +253,7 @@ fn the_model_and_the_protocol_mean_the_same() {
         let mut transaction = state.begin(0);
         let reply = Registers.prepare(&context, &mut transaction, &request.encode());
         let delta = transaction.finish();
-        let reply = conclave_sim::registers::Reply::decode(&reply).expect("the reply is one");
+        let reply = conclave_sim::registers::Reply::decode(&reply).expect("the reply decodes");
         assert_eq!(reply.answer, model.act(&action), "request {id}: {action:?}");
         assert_eq!(delta.is_some(), reply.answer == Answer::Done);
         assert_eq!(reply.revision, state.revision());

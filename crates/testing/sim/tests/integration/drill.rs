@@ -22,7 +22,7 @@ fn at_every_step(seed: u64, fault: LeaderFault) {
             Err(violation) => panic!("seed {seed}, {fault:?} after step {step}: {violation}"),
         }
     }
-    assert_eq!(faults, steps.end - steps.start, "each time there was a leader to strike");
+    assert_eq!(faults, steps.end - steps.start, "each fault hit a leader");
     if fault == LeaderFault::Deposed {
         assert!(overwritten > 0 && unknown > 0, "nothing was rolled back: {overwritten} entries, {unknown} answers");
     }

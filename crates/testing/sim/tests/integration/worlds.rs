@@ -34,11 +34,11 @@ fn a_few_fixed_seeds_run_without_a_violation() {
     let mut entries = 0;
     for seed in 100..112 {
         match run(seed, settings(None)) {
-            Ok(report) => entries += report.coverage.of("entries decided"),
+            Ok(report) => entries += report.coverage.of("entries committed"),
             Err(violation) => panic!("seed {seed}: {violation}"),
         }
     }
-    assert!(entries > 1000, "something was decided: {entries} entries");
+    assert!(entries > 1000, "only {entries} entries were committed");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn a_leader_whose_links_carry_heartbeats_but_no_entries_is_replaced() {
 
 #[test]
 fn reads_of_the_log_outlast_their_entries_and_their_leader() {
-    let mut missing = vec!["reads of the log behind a cut or a purge", "reads of the log by a former leader"];
+    let mut missing = vec!["reads of truncated or purged entries", "reads of the log by a former leader"];
     let has_met_all = (1..400).step_by(4).any(|seed| {
         let report = run(seed, settings(None)).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         missing.retain(|name| report.coverage.of(name) == 0);

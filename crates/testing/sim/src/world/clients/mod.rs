@@ -59,6 +59,7 @@ struct Client {
     ordered: bool,
     /// A request of the stream has failed, so the client must open a new stream.
     broken: bool,
+    /// The requests in flight, each with the time at which it was sent.
     outstanding: BTreeMap<RequestId, u64>,
     holding: Option<HeldLease>,
     /// The last value that the client saw in each register.
@@ -218,7 +219,7 @@ impl Clients {
     /// Drops a request whose process has ended. Its outcome stays unknown.
     pub(super) fn abandoned(&mut self, waiter: &Waiter, recorder: &mut Recorder) {
         let (Waiter::Request { client, request } | Waiter::Read { client, request, .. }) = waiter else { return };
-        recorder.coverage().count("requests cut off");
+        recorder.coverage().count("requests pending when their process ended");
         self.all[*client].outstanding.remove(request);
     }
 
@@ -237,7 +238,7 @@ impl Clients {
             return;
         }
         this.outstanding.clear();
-        recorder.coverage().count("clients that gave up");
+        recorder.coverage().count("clients that timed out");
         self.leave(client, scheduler, hosts);
     }
 
@@ -420,13 +421,13 @@ impl Clients {
         let Some((id, _)) = self.all[client].home else { return };
         let sent_at = scheduler.now();
         if awaits_replies {
-            let kept = self.all[client].rng.percent(80);
-            let waiter = Waiter::Lease { client, lease, sent_at, kept };
+            let renews = self.all[client].rng.percent(80);
+            let waiter = Waiter::Lease { client, lease, sent_at, renews };
             let lease = LeaseId(lease);
             self.post(
                 id,
                 waiter,
-                |tag| if kept { Event::Renew { tag, lease } } else { Event::Remaining { tag, lease } },
+                |tag| if renews { Event::Renew { tag, lease } } else { Event::Remaining { tag, lease } },
                 scheduler,
                 hosts,
                 recorder,
@@ -449,7 +450,7 @@ impl Clients {
         let Some((id, _)) = self.all[client].home else { return Ok(()) };
         let request = self.record_operation(client, StreamId::NONE, OperationKind::Read(register), scheduler);
         let acknowledged_before = self.acknowledged;
-        recorder.coverage().count("reads asked");
+        recorder.coverage().count("reads sent");
         if self.sabotage == Some(Sabotage::StaleBarriers) {
             return self.read_now(id, client, request, register, acknowledged_before, scheduler, hosts, recorder);
         }
@@ -477,9 +478,9 @@ impl Clients {
         let stream = self.all[client].stream;
         let number = self.all[client].number;
         let request = self.record_operation(client, stream, OperationKind::Request(action.clone()), scheduler);
-        recorder.trace_client(client, || format!("asks {id} in {stream:?}: {request} {action:?}"));
+        recorder.trace_client(client, || format!("sends to {id} in {stream:?}: {request} {action:?}"));
         let bytes = Request { id: request, client: number, action }.encode();
-        recorder.coverage().count("requests asked");
+        recorder.coverage().count("requests sent");
         let protocol = Registers::ID;
         let twice = self.sabotage == Some(Sabotage::SubmitTwice);
         let copy = bytes.clone();

@@ -37,8 +37,8 @@ impl Clients {
                 }
                 Ok(())
             }
-            Some(Waiter::Lease { client, lease, sent_at, kept }) => {
-                self.check_lease_reply(client, lease, sent_at, kept, &response, recorder)
+            Some(Waiter::Lease { client, lease, sent_at, renews }) => {
+                self.check_lease_reply(client, lease, sent_at, renews, &response, recorder)
             }
             Some(Waiter::Command(command)) => Self::check_command_reply(command, &response, observer, recorder),
             None => Ok(()),
@@ -62,7 +62,7 @@ impl Clients {
             Ok(Response::Decided(bytes)) => {
                 let reply = Reply::decode(&bytes).filter(|reply| reply.answer != Answer::Unreadable);
                 let reply = must(reply.ok_or("unreadable"), Invariant::RepliesCanBeDecoded, || {
-                    format!("the one to {request}")
+                    format!("the reply to {request}")
                 })?;
                 self.replied(id, client, request, &reply, scheduler, hosts, observer, recorder)?;
                 Outcome::Replied { revision: reply.revision, answer: reply.answer }
@@ -176,7 +176,7 @@ impl Clients {
         client: usize,
         lease: i64,
         sent_at: u64,
-        kept: bool,
+        renews: bool,
         response: &Result<Response, Failure>,
         recorder: &mut Recorder,
     ) -> Verdict {
@@ -189,8 +189,8 @@ impl Clients {
                     Invariant::RemainingTtlNeverExceedsGranted,
                     || format!("lease {lease}: {remaining:?}"),
                 )?;
-                if kept {
-                    self.leases.kept(lease, sent_at)?;
+                if renews {
+                    self.leases.renewed(lease, sent_at)?;
                 }
             }
             None => {
@@ -221,10 +221,10 @@ impl Clients {
         observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
-        recorder.trace("operator", || format!("hears of {command:?}: {response:?}"));
+        recorder.trace("operator", || format!("gets the reply to {command:?}: {response:?}"));
         match response {
             Ok(Response::Changed { member }) => {
-                recorder.coverage().count("orders carried out");
+                recorder.coverage().count("membership changes acknowledged");
                 let ledger = observer.ledger();
                 let now = ledger.membership();
                 let done = match command {
@@ -240,19 +240,19 @@ impl Clients {
                 ensure(done, Invariant::AcknowledgedMembershipChangesAreCommitted, || {
                     let voters = &now.voters;
                     let outgoing = &now.outgoing;
-                    format!("{command:?} is said to be carried out, voters are {voters:?}, and half way {outgoing:?}")
+                    format!("{command:?} was acknowledged, but the voters are {voters:?}, outgoing {outgoing:?}")
                 })
             }
             Ok(Response::Led { .. }) => {
-                recorder.coverage().count("transfers carried out");
+                recorder.coverage().count("leadership transfers acknowledged");
                 Ok(())
             }
             Ok(Response::Refused(_)) => {
-                recorder.coverage().count("orders refused");
+                recorder.coverage().count("operator commands refused");
                 Ok(())
             }
             _ => {
-                recorder.coverage().count("orders that failed");
+                recorder.coverage().count("operator commands that failed");
                 Ok(())
             }
         }
@@ -275,11 +275,11 @@ impl Clients {
     ) -> Verdict {
         for (proposed, effect) in entry_effects {
             match effect {
-                EntryEffect::Request(_) => recorder.coverage().count("requests done"),
+                EntryEffect::Request(_) => recorder.coverage().count("requests applied"),
                 EntryEffect::Ended(lease) => self.leases.ended(lease),
                 EntryEffect::Expired(lease) => {
                     recorder.coverage().count("leases expired");
-                    recorder.trace("ledger", || format!("lease {lease} ran out"));
+                    recorder.trace("ledger", || format!("lease {lease} expired"));
                     self.leases.expired(lease, proposed)?;
                 }
                 EntryEffect::Granted { lease, ttl_milliseconds } => {

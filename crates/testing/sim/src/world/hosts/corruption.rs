@@ -97,21 +97,21 @@ impl Hosts {
         host.corrupted = None;
         recorder.coverage().count("corrupted disks repaired");
         recorder.coverage().greatest("most seconds until a corrupted disk was repaired", (now - since) / SECOND);
-        recorder.trace_member(id, || "its disk is whole".into());
+        recorder.trace_member(id, || "its disk is repaired".into());
     }
 
     /// Checks a failed start on a corrupted disk. Only a read error excuses the failure.
-    pub(in crate::world) fn start_refused(&mut self, id: NodeId, why: &str, recorder: &mut Recorder) -> Verdict {
+    pub(in crate::world) fn start_refused(&mut self, id: NodeId, error: &str, recorder: &mut Recorder) -> Verdict {
         let host = self.host(id);
         let unreadable = host.disk.unreadable();
         let excused = host.read_fails || !unreadable.is_empty();
         if std::mem::take(&mut host.read_fails) {
             host.disk.fail_nothing();
         }
-        must(if excused { Ok(()) } else { Err(why) }, Invariant::MembersCanRestart, || id.to_string())?;
+        must(if excused { Ok(()) } else { Err(error) }, Invariant::MembersCanRestart, || id.to_string())?;
         recorder.coverage().count("starts that could not read");
-        recorder.trace_member(id, || format!("cannot start: {why}"));
-        corruption::failed_reads_name_their_file(id, why)
+        recorder.trace_member(id, || format!("cannot start: {error}"));
+        corruption::failed_reads_name_their_file(id, error)
     }
 
     /// Checks the damage that recovery found, and reports it to the member.
@@ -125,7 +125,7 @@ impl Hosts {
     ) -> Verdict {
         corruption::intact_disks_report_no_damage(id, corrupted, &findings)?;
         recorder.coverage().count_if(!findings.is_empty(), "starts that found damage");
-        recorder.coverage().count_if(missing.is_some(), "starts without something acknowledged");
+        recorder.coverage().count_if(missing.is_some(), "starts that lacked acknowledged entries");
         for what in findings {
             recorder.trace_member(id, || format!("finds: {what}"));
             self.host(id).post(Event::DamageFound { what });
@@ -221,7 +221,7 @@ impl Hosts {
                     let report = what.clone();
                     recorder.trace_member(id, || format!("the scrub finds: {report}"));
                 }
-                Event::CorruptionGone { .. } => recorder.coverage().count("damaged segments let go"),
+                Event::CorruptionGone { .. } => recorder.coverage().count("damaged segments purged"),
                 _ => recorder.coverage().count("rounds of the scrub"),
             }
             self.host(id).post(event);

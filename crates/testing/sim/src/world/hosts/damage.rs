@@ -62,7 +62,7 @@ impl Hosts {
         let (Some(_), Some(process)) = (host.damaged, &host.process) else { return };
         let decided = observer.ledger().at(raft::Index(process.published.index));
         if decided.is_some_and(|decided| decided.hash == process.published.state.hash()) {
-            recorder.coverage().count("flipped bits written over");
+            recorder.coverage().count("flipped bits overwritten");
             self.host(id).damaged = None;
         }
     }

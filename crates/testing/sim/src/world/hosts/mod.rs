@@ -96,6 +96,7 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) member: Member,
     pub(super) inbox: Vec<Event>,
+    /// The leases with a keepalive since the last turn.
     pub(super) touched: BTreeSet<LeaseId>,
     /// The due time and the token of the next turn.
     pub(super) turn: Option<(u64, u64)>,
@@ -269,7 +270,7 @@ impl Hosts {
             return;
         }
         host.paused = Some(now);
-        recorder.trace_member(id, || format!("stands still for {} ms", nanoseconds / MILLISECOND));
+        recorder.trace_member(id, || format!("is paused for {} ms", nanoseconds / MILLISECOND));
         scheduler.after(nanoseconds, Action::Resume { id, since: now });
         for peer in self.ids().into_iter().filter(|&peer| peer != id) {
             scheduler.after(SILENCE_MAX, Action::Silent { direction: (id, peer), since: now });
@@ -282,7 +283,7 @@ impl Hosts {
             return;
         }
         host.paused = None;
-        recorder.trace_member(id, || "goes on".into());
+        recorder.trace_member(id, || "resumes".into());
         self.wake(id, scheduler);
         self.begin_write(id, scheduler);
     }
@@ -311,14 +312,14 @@ impl Hosts {
         if host.paused.is_some() {
             return;
         }
-        let (began, lie) = host.disk.begin();
+        let (began, early_ticket) = host.disk.begin();
         if !began {
             return;
         }
         let slow = host.rng.below(host.slow_sync + 1) + std::mem::take(&mut host.stuck_sync);
         let takes = host.rng.between(sync.0, sync.1) + slow;
         let incarnation = host.incarnation;
-        if let Some(ticket) = lie {
+        if let Some(ticket) = early_ticket {
             host.post(Event::Written(ticket));
             self.wake(id, scheduler);
         }
@@ -340,16 +341,16 @@ impl Hosts {
                 recorder.coverage().count("syncs");
                 observer.durable(id, writes)?;
                 process.inbox.push(Event::Written(ticket));
-                if let Some(why) = purge_error {
+                if let Some(error) = purge_error {
                     process.log_failed = true;
-                    process.inbox.push(Event::LogFailed { why });
+                    process.inbox.push(Event::LogFailed { why: error });
                 }
             }
             Written::Waits => {}
-            Written::Failed(why) => {
+            Written::Failed(error) => {
                 recorder.coverage().count("log failures");
                 process.log_failed = true;
-                process.inbox.push(Event::LogFailed { why });
+                process.inbox.push(Event::LogFailed { why: error });
             }
         }
         self.report_disk_space(id, scheduler, recorder);
@@ -375,9 +376,9 @@ impl Hosts {
             match host.disk.retry_full_disk() {
                 Ok(()) if waits => self.synced(id, incarnation, scheduler, observer, recorder)?,
                 Ok(()) => {}
-                Err(why) => {
+                Err(error) => {
                     process.log_failed = true;
-                    process.inbox.push(Event::LogFailed { why });
+                    process.inbox.push(Event::LogFailed { why: error });
                     self.wake(id, scheduler);
                 }
             }
@@ -400,8 +401,8 @@ impl Hosts {
         let schedules_retry = is_full && !std::mem::replace(&mut process.retry_scheduled, is_full);
         let incarnation = host.incarnation;
         recorder.coverage().count_if(is_full && !was_full, "disks found full");
-        recorder.coverage().count_if(was_full && !is_full, "disks with room again");
-        recorder.coverage().count_if(shortage.is_some_and(|shortage| shortage.waits), "writes that waited for room");
+        recorder.coverage().count_if(was_full && !is_full, "disks with free space again");
+        recorder.coverage().count_if(shortage.is_some_and(|shortage| shortage.waits), "writes that waited for space");
         if schedules_retry {
             scheduler.after(RETRY_FULL_DISK_EVERY, Action::RetryFullDisk { id, incarnation });
         }
@@ -464,6 +465,7 @@ impl Hosts {
         host.disk_full = false;
     }
 
+    /// Lets the process of `id` learn after `wait` nanoseconds that a connection has opened or closed.
     pub(super) fn report_connection(
         &self,
         id: NodeId,
@@ -480,7 +482,7 @@ impl Hosts {
     /// Whether an operator waits for a membership change. The change may not be in any log yet.
     pub(super) fn is_membership_command_pending(&self) -> bool {
         let mut processes = self.values().filter_map(|host| host.process.as_ref());
-        let change = |waiter: &Waiter| matches!(waiter, Waiter::Command(order) if *order != Command::Lead);
+        let change = |waiter: &Waiter| matches!(waiter, Waiter::Command(command) if *command != Command::Lead);
         processes.any(|process| process.waiting.values().any(change))
     }
 
@@ -503,10 +505,10 @@ impl Hosts {
         }
     }
 
-    pub(super) fn save_snapshot(&mut self, id: NodeId, order: SnapshotRequest, scheduler: &mut Scheduler) {
+    pub(super) fn save_snapshot(&mut self, id: NodeId, request: SnapshotRequest, scheduler: &mut Scheduler) {
         let takes = scheduler.rng().magnitude(MILLISECOND, 500 * MILLISECOND);
         let host = self.host(id);
-        host.disk.begin_snapshot(order);
+        host.disk.begin_snapshot(request);
         host.saves_damage = host.damaged.is_some();
         let incarnation = host.incarnation;
         scheduler.after(takes, Action::Saved { id, incarnation });
@@ -532,12 +534,12 @@ impl Hosts {
                 self.host(id).lacks_snapshot = false;
                 self.update_repair_state(id, scheduler, observer, recorder);
                 recorder.coverage().count("snapshots written");
-                observer.kept(id, meta.last);
+                observer.snapshot_saved(id, meta.last);
                 Event::SnapshotWritten { meta }
             }
-            Err(why) => {
+            Err(error) => {
                 recorder.coverage().count("snapshots not written");
-                Event::SnapshotFailed { why }
+                Event::SnapshotFailed { why: error }
             }
         };
         self.host(id).post(event);
@@ -607,7 +609,7 @@ impl Hosts {
     }
 }
 
-/// Where a member is found.
+/// The name and the peer address of a member.
 pub(super) fn address(id: NodeId) -> MemberAddress {
     MemberAddress {
         id,

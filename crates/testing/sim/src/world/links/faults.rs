@@ -38,7 +38,7 @@ impl Links {
             Ok(None) | Err(_) => true,
         };
         ensure(refused, Invariant::CorruptedFramesAreRejected, || {
-            format!("{message:?} was taken for {taken:?} after bits of it had changed")
+            format!("{message:?} was decoded as {taken:?} after its frame was corrupted")
         })?;
         recorder.coverage().count("corrupted frames refused");
         self.sever(pair(direction.0, direction.1), None, scheduler, hosts, recorder);
@@ -91,6 +91,7 @@ impl Links {
         scheduler.end_fault_after(span, FaultUndo::Conditions(directions));
     }
 
+    /// Makes all open connections drop, duplicate, reorder or replay Raft messages, for a random time.
     pub(in crate::world) fn turn_harsh(&mut self, fault: Fault, scheduler: &mut Scheduler) {
         let share = scheduler.rng().magnitude(5, 300);
         let directions = self.network.directions();

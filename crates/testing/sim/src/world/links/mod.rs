@@ -86,7 +86,7 @@ impl Links {
             }
         }
         if self.network.overflows((from, to)) {
-            recorder.coverage().count("queues overflown");
+            recorder.coverage().count("queue overflows");
             self.sever(pair(from, to), None, scheduler, hosts, recorder);
         }
         Ok(())
@@ -118,7 +118,7 @@ impl Links {
             && let Some(process) = &mut hosts.host(to).process
         {
             process.early.push((from, generation, message));
-            recorder.coverage().count("messages that waited for the way back");
+            recorder.coverage().count("messages buffered during a handshake");
         } else if hosts.host(to).post(Event::Peer { from, message }) {
             hosts.wake(to, scheduler);
         }
@@ -149,7 +149,7 @@ impl Links {
         if wanted != (true, true) && alive(pair.0) && alive(pair.1) {
             let (from, to) = if wanted.0 { pair } else { (pair.1, pair.0) };
             match hosts.classify_peer(to, from) {
-                PeerKind::Newer => recorder.coverage().count("connections with a member that was not heard of yet"),
+                PeerKind::Newer => recorder.coverage().count("connections from a member that is not listed yet"),
                 kind => {
                     self.reject_connection((from, to), kind, scheduler, hosts, recorder);
                     return Attempted::Handled;
@@ -197,13 +197,14 @@ impl Links {
             [(from, to), (to, from)].into_iter().all(|direction| self.network.blocked_since(direction).is_none());
         let awake = [from, to].iter().all(|id| hosts[id].paused.is_none());
         if open && awake && kind == PeerKind::Removed {
-            recorder.coverage().count("members told that they were removed");
+            recorder.coverage().count("members notified of their removal");
             hosts.host(from).post(Event::Removed { by: to });
             hosts.wake(from, scheduler);
         }
         self.schedule_attempt(pair(from, to), scheduler);
     }
 
+    /// Reports an opened or closed connection to a process. An opened connection delivers its buffered messages.
     pub(super) fn learn(
         &mut self,
         id: NodeId,
@@ -309,7 +310,7 @@ impl Links {
         let blocked = self.network.blocked_since(direction) == Some(since);
         let paused = hosts[&direction.0].paused == Some(since);
         if blocked || paused {
-            recorder.coverage().count("connections given up for silence");
+            recorder.coverage().count("connections that timed out");
             self.sever(pair(direction.0, direction.1), None, scheduler, hosts, recorder);
         }
     }

@@ -1,5 +1,5 @@
-//! Workers that keep the five rules of the manual, with their disks. The checks of primaries and of acknowledged writes
-//! are here.
+//! Simulated workers with disks, which follow the rules in `docs/placement.md`. They check that each shard has at most
+//! one primary, and that a new primary has all acknowledged writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use state::{LeaseId, Row};
 use super::client::{Client, Sender, outcome};
 use super::{GROUP, SHARDS};
 
-/// The first letter is the zone.
+/// The workers' names. The first letter is the zone.
 pub(crate) const NAMES: [&str; 6] = ["a1", "a2", "b1", "b2", "c1", "c2"];
 
 const TTL_SECONDS: u8 = 3;
@@ -27,7 +27,7 @@ const RENEWAL: Duration = Duration::from_millis(400);
 
 type Name = &'static str;
 
-/// A request of the process with this lease.
+/// A worker's request. The lease identifies the process that sent it.
 pub(crate) struct Request(Name, LeaseId, Purpose);
 
 enum Purpose {
@@ -56,6 +56,7 @@ struct Followed {
     /// The replicas of each report that may have committed last. A write must reach all of them.
     required: BTreeSet<String>,
     is_serving: bool,
+    /// A report waits for its reply.
     is_waiting: bool,
 }
 
@@ -155,7 +156,7 @@ impl Workers {
             if process.paused_until <= now {
                 self.keep_key(name, &mut process, client);
                 for shard in SHARDS {
-                    self.look(name, &mut process, shard, client);
+                    self.poll_assignment(name, &mut process, shard, client);
                     if let Some(followed) = process.shards.get_mut(shard) {
                         self.report(name, LeaseId(process.lease), shard, followed, client);
                         self.write(name, shard, followed);
@@ -203,7 +204,7 @@ impl Workers {
     }
 
     /// Reads an assignment from a random member, and follows it if it is newer.
-    fn look(&mut self, name: Name, process: &mut Process, shard: Name, client: &Client) {
+    fn poll_assignment(&mut self, name: Name, process: &mut Process, shard: Name, client: &Client) {
         let published = client.ensemble.published(self.rng.pick(&MEMBERS).unwrap());
         let Some(((created, _), published)) = process.key.zip(published) else { return };
         let seen = process.shards.get(shard).map_or(created, |followed| followed.revision);
