@@ -1,7 +1,8 @@
-//! Entries that delete so many rows that applying them takes long. A member that does not lead applies such an entry by and by, to
-//! a copy of its state that nobody sees, before it lets the core hand the entry out: then it takes the copy over, as a leader takes
-//! over what it prepared. So state and applied index move together, and it hears the others and is heard all the while. It may not
-//! know what entries mean.
+//! Incremental application of an entry that changes too many rows for one turn.
+//!
+//! A member that is not the active leader *prepares* such an entry: it applies a part in each turn to a private copy of
+//! its state. Only then does it take the entry from Raft, and adopt the copy. So the state and the applied index move
+//! together, and the member keeps exchanging messages meanwhile.
 
 use raft::Index;
 use state::{IncrementalApply, State};
@@ -10,7 +11,7 @@ use super::announced::Announcements;
 use crate::member::common::environment::Environment;
 use crate::{Batch, DiaryKind};
 
-/// The next entry to apply, and how far it is.
+/// The entry that is being prepared, and its progress.
 struct ApplyAhead {
     index: Index,
     incremental: IncrementalApply,
@@ -33,7 +34,7 @@ impl Ahead {
         self.entry.take_if(|ahead| ahead.index <= applied);
     }
 
-    /// Goes on with the next entry, as far as one turn should; says whether it can be taken over.
+    /// Applies one turn's part of the entry to the copy. Returns whether the copy is complete.
     pub(super) fn prepare_entry(
         &mut self,
         environment: &mut Environment,
@@ -47,7 +48,7 @@ impl Ahead {
             announcements.take_branch(batch).into_iter().for_each(|branch| incremental.go_on_from(branch));
             self.entry = Some(ApplyAhead { index, incremental, is_whole: false });
         }
-        let ahead = self.entry.as_mut().expect("it was put there just now");
+        let ahead = self.entry.as_mut().expect("the entry was just stored");
         if !ahead.is_whole {
             match ahead.incremental.go_on(environment.options.limits.deleted_per_turn.max(1) as u64) {
                 Ok(is_whole) => ahead.is_whole = is_whole,
@@ -57,7 +58,7 @@ impl Ahead {
         self.entry.as_ref().is_some_and(|ahead| ahead.is_whole)
     }
 
-    /// Whether an entry is being prepared and not through.
+    /// Whether an entry is partly prepared.
     pub(super) fn is_preparing(&self) -> bool {
         self.entry.as_ref().is_some_and(|ahead| !ahead.is_whole)
     }

@@ -1,5 +1,7 @@
-//! A long delta that the leader announced before it proposes it. A follower applies it to a branch meanwhile, so that the entry later
-//! costs only a merge. This saves time and decides nothing: without the branch, the entry is applied as any other.
+//! Long deltas that the leader announces before it proposes them.
+//!
+//! A follower applies such a delta to a branch of its state, so that the entry later costs only a merge. This is only
+//! an optimization: without the branch, the entry is applied like any other.
 
 use bytes::Bytes;
 use raft::{Index, NodeId};
@@ -9,19 +11,20 @@ use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
 use crate::{Batch, Now, PeerMessage};
 
-/// A delta is forgotten after so many times `limits.request_timeout`: the leader has refused it.
+/// The lifetime of an announcement, as a multiple of `limits.request_timeout`. An older delta counts as refused.
 const KEPT_TIMEOUTS: u64 = 4;
 
 /// The delta that was announced last.
 struct Announced {
     leader: NodeId,
-    /// The entry from which on the tables of the delta stay as they are.
+    /// The index after which no other entry changes the delta's tables. The branch starts once this index is applied.
     after: u64,
     delta: Bytes,
     branch: Option<Branch>,
-    /// The branch of the delta before, until `after` is applied. The leader announces a delta before the earlier one is committed.
+    /// The previous delta's branch, kept until `after` is applied. The leader may announce a delta before the previous
+    /// one is committed.
     earlier: Option<Branch>,
-    /// When it is forgotten, in nanoseconds.
+    /// When the announcement expires, in nanoseconds.
     until: u64,
 }
 
@@ -32,12 +35,12 @@ pub(super) struct Announcements {
 }
 
 impl Announcements {
-    /// Whether a branch rests on the state, whose history must therefore stay as it is.
+    /// Whether a branch is based on the committed state, whose history must therefore stay unchanged.
     pub(super) fn has_branch(&self) -> bool {
         self.announced.as_ref().is_some_and(|announced| announced.branch.is_some() || announced.earlier.is_some())
     }
 
-    /// The leader announces a delta.
+    /// Stores an announcement in place of the previous one.
     pub(super) fn take_announcement(
         &mut self,
         environment: &mut Environment,
@@ -53,7 +56,7 @@ impl Announcements {
         self.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
     }
 
-    /// Goes on with the announced delta, as far as one turn should.
+    /// Applies one turn's part of the announced delta, and notifies the leader when the branch is complete.
     ///
     /// `base` is the committed state and its last entry, or `None` while no branch may start from that state.
     pub(super) fn apply_announced(
@@ -93,7 +96,7 @@ impl Announcements {
         earlier.or_else(|| self.announced.take_if(|announced| deltas.contains(&announced.delta))?.branch)
     }
 
-    /// The leader need not wait for this member any more.
+    /// Drops the announcement, and notifies the leader so that it stops waiting for this member.
     fn forget_announced(&mut self, environment: &mut Environment, connections: &Connections) {
         let Some(Announced { leader, after, branch, earlier, .. }) = self.announced.take() else { return };
         environment.effects.discarded.extend(branch.or(earlier).map(Branch::abandon));

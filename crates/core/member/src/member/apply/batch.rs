@@ -4,10 +4,10 @@ use state::{Delta, State};
 
 use crate::{Batch, Limits};
 
-/// Puts the rows of one entry into the tables.
+/// Applies the deltas of one entry to a state.
 ///
 /// # Errors
-/// A delta is of no format that this version knows, in words.
+/// A delta is malformed, or has a format that this version does not know.
 pub fn apply_batch(state: &mut State, batch: &Batch) -> Result<(), String> {
     for delta in batch.borrowed_deltas() {
         state.apply(delta).map_err(|malformed| malformed.to_string())?;
@@ -15,7 +15,8 @@ pub fn apply_batch(state: &mut State, batch: &Batch) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core thread makes.
+/// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core
+/// thread makes.
 pub(in crate::member) fn takes_long<'a>(
     state: &State,
     mut deltas: impl Iterator<Item = &'a [u8]> + Clone,

@@ -61,7 +61,8 @@ impl StateMachine {
         self.replayed
     }
 
-    /// How much of the log the core may hand out now, of what would be `most` bytes: nothing that takes long and is not prepared.
+    /// The bytes of committed entries that Raft may deliver now, up to `most`. A long entry is held back until it is
+    /// prepared, and this call advances that work: see [`ahead`].
     ///
     /// `leading_term` is the term in which this member decides requests, if it does.
     pub(super) fn applicable(
@@ -73,7 +74,7 @@ impl StateMachine {
         replaces_state: bool,
     ) -> usize {
         let marks = raft.positions();
-        // Another state took the place of the one that it began with.
+        // A snapshot may have overtaken the entry that was being prepared.
         self.ahead.drop_through(marks.applied);
         let adopts = marks.leads && leading_term == Some(marks.ballot.term);
         if adopts || most == 0 || marks.applied >= marks.commit || replaces_state {
@@ -95,9 +96,9 @@ impl StateMachine {
         }
         match next {
             None => most,
-            // What comes before it comes first.
+            // The entries before the long one are applied first.
             Some(_) if weight > 0 => weight,
-            // One is handed out, however heavy it is.
+            // A budget of one byte makes Raft deliver exactly one entry, of any size.
             Some((index, batch)) => {
                 usize::from(self.ahead.prepare_entry(environment, &self.state, &mut self.announcements, index, &batch))
             }
@@ -115,7 +116,7 @@ impl StateMachine {
         self.applied = index;
     }
 
-    /// Takes over a state that was prepared. What it deleted is freed elsewhere if that is much.
+    /// Takes over a prepared state. If freeing the old state would take long, another thread does that.
     pub(super) fn adopt(&mut self, environment: &mut Environment, state: State) {
         let cost = state.freeing_cost(&self.state);
         let before = std::mem::replace(&mut self.state, state);
@@ -124,7 +125,7 @@ impl StateMachine {
         }
     }
 
-    /// Applies an entry for which no leader's state is at hand.
+    /// Applies an entry on a member that is not the active leader.
     pub(super) fn replay(&mut self, environment: &mut Environment, index: Index, body: &Body<Batch>) {
         let Body::Command(batch) = body else { return };
         self.replayed += body.weight() as u64;
@@ -205,7 +206,7 @@ impl StateMachine {
 
     /// The state that is committed and applied here.
     pub(super) fn published(&self, level: &FeatureLevel, term: Term, members: Arc<Members>) -> Published {
-        // Backups are written from it, also on a follower.
+        // Backups are written from the published state, so it needs the level's formats and tables on a follower too.
         let mut state = self.state.clone();
         state.write_as(level.formats());
         state.enable_tables(|table| level.tables.contains(&table));
@@ -228,7 +229,7 @@ impl StateMachine {
     /// Returns whether a new publication would free memory.
     #[must_use]
     pub(super) fn reclaim(&mut self, environment: &mut Environment, working: Option<&mut State>) -> bool {
-        // A leader commits states that it prepared before it gave their history back.
+        // A leader's committed state may still hold history that its working state has already freed.
         self.publication.reclaim(environment, working.unwrap_or(&mut self.state)) || !self.state.is_reclaimed()
     }
 

@@ -1,5 +1,5 @@
-//! Publication of the committed state to readers, and the memory that is given back after it: compacted history, and
-//! sparse pages of the allocator.
+//! Publication of the committed state to readers, and the release of memory afterwards. *Reclaiming* frees compacted
+//! history. *Defragmentation* moves rows out of sparse pages of the allocator.
 
 use raft::Index;
 use state::{Defragmentation, State};
@@ -8,27 +8,28 @@ use crate::Now;
 use crate::clock::MILLISECOND;
 use crate::member::common::environment::Environment;
 
-/// Changes whose history is given back in one turn, if that did not add more.
+/// The smallest budget of a turn for reclaiming, in changes.
 const RECLAIM_PER_TURN: u64 = 1024;
-/// Changes whose history is given back in one turn at most: where one added more, the next ones make up for it.
+/// The largest budget of a turn for reclaiming, in changes. Later turns make up for a turn that added more.
 const RECLAIM_AT_MOST: u64 = 32 * 1024;
 /// Bytes of rows that are moved in one turn.
 const DEFRAGMENT_PER_TURN: usize = 128 << 10;
 /// The shortest time from one defragmentation to the next, in nanoseconds.
 const DEFRAGMENT_EVERY: u64 = 2_000 * MILLISECOND;
-/// Only data up to this part of `limits.memory_bytes` are moved. A reader of an older state keeps the rows beside their copies.
+/// Defragmentation runs only if the data fit into `limits.memory_bytes` divided by this number. A reader of an older
+/// state keeps the old rows in memory beside their copies.
 const DEFRAGMENT_SHARE: u64 = 8;
 
-/// The state that readers see.
+/// The progress of publishing, reclaiming and defragmenting.
 pub(super) struct Publication {
-    /// Its last entry.
+    /// The last entry of the published state.
     index: Index,
-    /// It still shows history that was reclaimed since.
+    /// Whether the published state holds memory that the committed state has released.
     reclaimed: bool,
     /// The value of `State::history_steps` when history was reclaimed last.
     history_steps: u64,
     defragmentation: Option<Defragmentation>,
-    /// When the last one began, in nanoseconds, and the compaction point then.
+    /// The start of the last defragmentation in nanoseconds, and the compacted revision at that time.
     defragmented: (u64, u64),
 }
 
@@ -57,8 +58,8 @@ impl Publication {
         self.index = Index::ZERO;
     }
 
-    /// Gives back memory of compacted history: a bounded part, but always more than was added since the last time. Comes after the
-    /// state was shown, so that a watcher finds its changes in a state that was shown.
+    /// Frees a bounded part of the compacted history, at twice the rate at which history grows. Runs after the
+    /// publication, so that a watcher finds its changes in a published state.
     ///
     /// Returns whether `state` had history to reclaim.
     #[must_use]
@@ -70,12 +71,12 @@ impl Publication {
         }
         self.history_steps = state.history_steps().min(self.history_steps.saturating_add(added));
         state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
-        // An idle member has few turns.
+        // Request the next turn at once, because an idle member has few turns.
         environment.hurried |= !state.is_reclaimed();
         true
     }
 
-    /// Begins a defragmentation, if rows have grown old since the last one.
+    /// Begins a defragmentation if the data are small enough, and history was compacted since the last one.
     pub(super) fn memory_short(&mut self, environment: &Environment, committed: &State, now: Now) {
         let limits = &environment.options.limits;
         let (began, compacted) = self.defragmented;

@@ -15,7 +15,7 @@ use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse};
 use crate::{Batch, DiaryKind, Now, PeerMessage, Reason, StreamId};
 
 impl Member {
-    /// Takes in one event.
+    /// Handles one event. [`Member::drain`] returns the effects.
     pub fn step(&mut self, now: Now, event: Event) {
         let Member { environment, consensus, connections, machine, .. } = self;
         environment.clock.advance(now);
@@ -154,7 +154,7 @@ impl Member {
                 self.repair.log.handle_repair(environment, consensus, connections, from, message, snapshot);
             }
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
-            // Only older releases need it.
+            // Only older releases need this message.
             PeerMessage::Held { .. } => {}
             PeerMessage::Announce { after, delta } => {
                 machine.take_announcement(environment, connections, now, from, after, delta);
@@ -185,7 +185,7 @@ impl Member {
 
     /// Takes a request that a peer has forwarded to the leader of `term`.
     fn received_request(&mut self, now: Now, asker: Requester, term: u64, question: LeaderRequest) {
-        // Only in the term it was meant for: the questions before it went to the leader of that term.
+        // A request is valid only in its term, because the earlier requests of its stream went to that term's leader.
         let leads = self.leader.active().is_some_and(|leading| leading.term().0 == term);
         match question {
             question if leads => {
@@ -212,6 +212,7 @@ impl Member {
         self.requests.post(&self.environment, now, tag, stream, request, staleness);
     }
 
+    /// Handles lease keepalives of this member's clients that need no response.
     fn touched(&mut self, leases: Vec<LeaseId>) {
         if self.leader.is_active() {
             self.leader.touched_here(&self.environment, &self.lease_ages, &leases);
@@ -226,12 +227,12 @@ impl Member {
             self.leader.note_late_heartbeat();
         }
         if self.consensus.next_timer() <= now.nanoseconds {
-            // What was heard in this very turn may have restarted the timers: a leader's word, a vote that was given.
+            // An event of this turn may have reset the timers, such as a message from the leader or a granted vote.
             let effects = self.drain_core(0);
             self.absorb(now, effects);
         }
         while let Some(edge) = self.consensus.due_timer(now) {
-            // A leader asks itself for a majority at that time, and gives up a successor that does not take over.
+            // A leader never skips its election timeout, which drives CheckQuorum and aborts a stalled transfer.
             let campaigns = edge == TimerEvent::ElectionTimeout && self.consensus.soft_state().role != Role::Leader;
             let waits = self.cluster.state.waits()
                 || self.cluster.bootstrap.delays_bootstrap(
@@ -315,7 +316,7 @@ impl Member {
         self.peer_unfit(peer, false);
         self.environment.diary.lost(peer);
         self.repair.log.connection_lost(peer);
-        // Questions and answers under way may be gone with the connection.
+        // Requests and responses in transit may be lost with the connection.
         self.requests.forwarder.parted(peer);
         if let Some(leading) = self.leader.active_mut() {
             leading.branched(peer, None);
@@ -332,6 +333,7 @@ impl Member {
         }
     }
 
+    /// Handles a peer's report that its disk is full. `None` means that the disk has space again.
     fn peer_short(&mut self, peer: NodeId, room: Option<DiskSpace>) {
         if !self.storage.space.peer_short(&mut self.environment, &self.connections, peer, room) {
             return;
@@ -364,6 +366,7 @@ impl Member {
         self.requests.forwarder.answer_here(tag, Answer::Join(Box::new(answer)));
     }
 
+    /// Records the progress of a snapshot transfer to or from a peer.
     fn transfer(&mut self, now: Now, peer: NodeId, sending: bool, step: SnapshotTransferStep) {
         if !sending {
             self.storage.catch_up.snapshot_arrives(&self.environment, &self.machine, now, &step);
@@ -384,7 +387,7 @@ impl Member {
         }
     }
 
-    /// What is to be done now and then while the disk is full.
+    /// While the disk is full, tries to transfer the leadership, and to free space with a smaller snapshot.
     fn check_disk_space(&mut self, now: Now) {
         let Member { environment, consensus, connections, machine, storage, .. } = self;
         if !storage.space.is_short() {

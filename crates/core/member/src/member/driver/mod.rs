@@ -47,7 +47,7 @@ use crate::{Batch, MemberOptions, Now, Protocol, Protocols, Status};
 pub struct Member {
     environment: Environment,
     random: Random,
-    /// The time of the next periodic checks, in nanoseconds. A follower that hears its leader has no other timer.
+    /// The time of the next periodic checks, in nanoseconds. No other timer fires on a follower that gets heartbeats.
     upkeep_at: u64,
     connections: Connections,
     lease_ages: LeaseAges,
@@ -63,8 +63,8 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts a member from what its disk held: the recovered log, and the state of the snapshot
-    /// that `recovered.loaded` names (or an empty one).
+    /// Starts a member from its recovered log. `state` comes from the snapshot that `recovered.loaded` names, or is
+    /// empty.
     ///
     /// `seed` feeds every random choice; in production it is fresh on every start.
     #[must_use]
@@ -80,7 +80,7 @@ impl Member {
         let storage = Storage::restore(&options, &recovered, &state);
         let repair = Repair::new(&recovered);
         let consensus = Consensus::restore(&options, recovered, now, random.next());
-        // Numbers of an earlier life of this member must not come again: an answer to them may still arrive.
+        // Request numbers from before a restart must not repeat, because responses to them may still arrive.
         let first_number = random.next() >> 1;
         let connections = Connections::new(Release::own(&protocols, options.peer_version));
         let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
@@ -115,32 +115,32 @@ impl Member {
         self.consensus.next_timer().min(self.upkeep_at).min(look).min(entry).min(self.cluster.state.retires_at())
     }
 
-    /// The protocols that it decides for.
+    /// The protocols that this member serves.
     #[must_use]
     pub fn protocols(&self) -> &Protocols {
         &self.environment.protocols
     }
 
-    /// The consensus core, to look at.
+    /// The Raft instance, for inspection.
     #[must_use]
     pub fn raft(&self) -> &Raft<Batch> {
         self.consensus.raft()
     }
 
-    /// Requests that the quota or full disks stood against, refused here as leader since the start.
+    /// The number of requests that this member has refused as leader since its start, for the quota or for full disks.
     #[must_use]
     pub fn refused_for_space(&self) -> u64 {
         self.leader.counters().over_quota + self.leader.counters().no_space
     }
 
-    /// Bytes of the log that this member has put into a state since it started, other than what it decided itself: that is
-    /// most of what takes it long.
+    /// Bytes of the log that this member has applied since its start, without its own decisions. Such replay is the
+    /// main cause of long turns.
     #[must_use]
     pub fn replayed(&self) -> u64 {
         self.machine.replayed() + self.leader.replayed() + self.repair.state.replayed()
     }
 
-    /// The member's standing, for people.
+    /// The member's status, for operators and metrics.
     #[must_use]
     pub fn status(&self) -> Status {
         let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
@@ -209,8 +209,8 @@ impl Member {
         )
     }
 
-    /// With whom this member is to be connected. That somebody was removed is said only for certain: the newest membership in
-    /// the log may never be committed, and whoever is told goes for good.
+    /// The peers to which this member should connect. A peer is listed as removed only after the commit: the newest
+    /// membership in the log may be overwritten, and a removed peer stops for good.
     #[must_use]
     pub fn peers(&self) -> Peers {
         self.cluster.state.peers(&self.environment, self.repair.log.ensemble_id())
@@ -222,10 +222,10 @@ impl Member {
         self.cluster.joining.join_request(&self.environment, &self.consensus)
     }
 
-    /// Whether this member's program understands the ensemble that its log tells of. To be asked before it says a word.
+    /// Checks that this release supports the ensemble that the log describes. Call it before sending any message.
     ///
     /// # Errors
-    /// What it does not understand, as the end of a sentence about this version.
+    /// The unsupported feature, worded as the end of a sentence about this version.
     pub fn check_release(&self) -> Result<(), String> {
         check_release(&self.consensus, &self.connections)
     }
@@ -236,29 +236,29 @@ impl Member {
         self.consensus.confirmed_until(&self.environment)
     }
 
-    /// The effects of the last drain are carried out at this time, in nanoseconds. Only traces depend on it.
+    /// Records when the effects of the last drain were carried out, in nanoseconds. Only traces use this time.
     pub fn turn_ended(&mut self, nanoseconds: u64) {
         if let Some(leading) = self.leader.active_mut() {
             leading.times_mut().turn_ended(nanoseconds);
         }
     }
 
-    /// Turns one bit of one row of everything that this member holds, as failing memory would, and says whether there is
-    /// such a bit.
+    /// Flips one bit of one row in this member's states, as failing memory would. Returns whether the committed state
+    /// has that bit.
     ///
     /// This fault injection exists only in debug builds. It proves that the hash check finds a state that differs.
     #[cfg(debug_assertions)]
     pub fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, how: state::Damage) -> bool {
         if let Some(leading) = self.leader.active_mut() {
             leading.states_mut().for_each(|state| {
-                // A row that is not there yet, or not any more, has no bit to turn.
+                // The result is ignored, because an uncommitted state may lack the row.
                 state.damage(table, key, bit, how);
             });
         }
         self.machine.damage(table, key, bit, how)
     }
 
-    /// The same to the first row that has a value.
+    /// Flips a bit of the first row that has a value.
     #[cfg(debug_assertions)]
     fn damage_some_row(&mut self, how: state::Damage) {
         if let Some((table, key)) = self.machine.some_row() {

@@ -1,5 +1,4 @@
-//! Effects of Raft: role changes, committed entries, ReadIndex results, messages and writes. It may not
-//! know where questions come from.
+//! Effects of Raft: role changes, committed entries, ReadIndex results, messages and writes.
 
 use raft::{Body, Committed, Entry, Index, LogId, Membership, RaftRefusal, Role, SoftState, Tag};
 
@@ -9,9 +8,10 @@ use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Now};
 
 impl Member {
+    /// Passes one batch of Raft's effects to the rooms.
     pub(super) fn absorb(&mut self, now: Now, effects: raft::Effects<Batch>) {
         self.consensus.observe(&effects, now);
-        // Whoever is new is told of by name.
+        // The membership comes first, so that the diary knows the names of new members.
         self.cluster.state.follow_membership(&mut self.environment, &self.consensus, self.repair.log.ensemble_id());
         effects.events.iter().for_each(|event| self.environment.diary.tell(event));
         self.changes_committed(now, &effects.apply);
@@ -64,9 +64,9 @@ impl Member {
         self.environment.effects.fetch.extend(effects.fetch);
     }
 
-    /// Answers the changes that are through with these entries. Comes before a change of standing and before anything
-    /// of it is said to the others: a leader that is removed answers before it goes, whoever asked. Where it was asked,
-    /// the answer waits until the entry is applied.
+    /// Responds to the membership changes that these entries complete. Runs before the role changes and before Raft's
+    /// messages are sent, so that a removed leader still responds. The requesting member holds the answer until it has
+    /// applied the entry.
     fn changes_committed(&mut self, now: Now, entries: &[Committed<Batch>]) {
         for committed in entries {
             let response = self.cluster.changes.change_committed(committed);
@@ -74,7 +74,7 @@ impl Member {
         }
     }
 
-    /// The core refused what was asked of it under this tag.
+    /// Handles Raft's refusal of the membership change, leadership transfer or read barrier with this tag.
     fn refused(&mut self, now: Now, tag: Tag, refusal: RaftRefusal) {
         if let Some(response) = self.cluster.changes.change_refused(tag, refusal) {
             return self.respond_from(now, [response]);
@@ -85,8 +85,8 @@ impl Member {
         }
     }
 
-    /// Role, term or leader changed. Comes before anything that was committed is applied: what a new leader
-    /// committed in place of this one's entries must not meet the old working state.
+    /// Handles a change of role, term or leader. Runs before committed entries are applied: a new leader may have
+    /// overwritten this member's entries, whose prepared states must not be adopted.
     fn soft_state_changed(&mut self, now: Now, soft_state: SoftState) {
         self.environment.status_due = true;
         let leader_changed = (soft_state.term, soft_state.leader)
@@ -119,7 +119,7 @@ impl Member {
     fn apply(&mut self, now: Now, index: Index, body: &Body<Batch>) {
         self.machine.advance(index);
         self.storage.applied(body);
-        // What heals gets another state, and this entry is applied to that.
+        // A repair replaces the state, and then replays this entry on the new state.
         if !self.repair.state.replaces_state() {
             self.apply_to_state(now, index, body);
         }

@@ -9,7 +9,7 @@ use crate::member::repair::digests::{Claim, Divergence, HashCheck};
 use crate::{Batch, DiaryKind, Now, Reason};
 
 impl Member {
-    /// A read of the log has ended.
+    /// Passes the result of a log read to its reader. An unreadable entry that is not yet applied is fatal.
     pub(super) fn fetched(&mut self, now: Now, fetch: Fetch, entries: Result<Entries<Batch>, String>) {
         if let Err(why) = &entries
             && self.consensus.raft().is_current(&fetch)
@@ -60,10 +60,10 @@ impl Member {
         self.repair.state.check_repair_from_disk(&mut self.environment, &self.consensus, now);
     }
 
-    /// Continues behind a snapshot of a peer, unless this member got further in the meantime.
+    /// Installs a peer's snapshot, or uses it for a repair. Outside a repair, an outdated snapshot is dropped.
     pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
         let conflict = self.consensus.conflicts_with_snapshot(&mut self.environment, meta.last);
-        // Whichever state is of no use any more: none is freed here, for that may take long.
+        // The unused state goes into `discarded`, because freeing it on this thread could take long.
         if self.stops_at(conflict) {
             return self.environment.effects.discarded.push(state);
         }
@@ -72,7 +72,7 @@ impl Member {
         self.environment.effects.discarded.extend(unused);
     }
 
-    /// Takes the state of a snapshot in place of its own, if it is newer; gives the other one.
+    /// Installs a snapshot if it is newer than this member's state. Returns the state that is no longer needed.
     fn take_up(&mut self, now: Now, meta: SnapshotMeta, state: State) -> State {
         let last: Index = meta.last.index;
         if last <= self.machine.applied() || self.leader.is_active() {
@@ -89,7 +89,8 @@ impl Member {
         before
     }
 
-    /// A state came that is to take the place of this member's own. Gives the one that is of no use any more, if there is one.
+    /// Repairs the state from a snapshot. A snapshot that is not ahead of the applied index is kept for a replay of the
+    /// log. Returns the state that is no longer needed, if any.
     fn heal(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
         let last: Index = meta.last.index;
         if last <= self.machine.applied() {
@@ -173,7 +174,7 @@ impl Member {
         }
     }
 
-    /// Starts a repair, because rows have changed in this member's memory.
+    /// Starts a repair, because rows are corrupted in this member's memory.
     pub(super) fn decayed(&mut self, now: Now) {
         if let Some(ask_at) =
             self.repair.state.decayed(&mut self.environment, &self.consensus, &self.storage.snapshots, now)
@@ -188,7 +189,7 @@ impl Member {
         self.storage.snapshots.abandon();
     }
 
-    /// Another state is to take the place of this member's. The leader is asked for its own from `ask_at` on, in nanoseconds.
+    /// Abandons this member's state. From `ask_at` on, in nanoseconds, the member requests the leader's snapshot.
     fn give_up_state(&mut self, now: Now, ask_at: u64) {
         self.stop_serving(now);
         self.repair.state.give_up(ask_at);
@@ -210,16 +211,16 @@ impl Member {
         }
     }
 
-    /// Takes over the right state after the last entry that was applied, which comes from the snapshot at `taken_at`; gives the one
-    /// before.
+    /// Installs the repaired state, and returns the old one. The new state comes from the snapshot at `taken_at`, and
+    /// has reached the applied index.
     fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
         let before = self.machine.replace(&mut self.lease_ages, state);
         self.repair.state_replaced(&mut self.environment, now, taken_at);
-        // What this member wrote down by itself before may be wrong as well.
+        // This member's own earlier snapshots may be wrong too.
         self.storage.snapshots.order_now();
         self.machine.republish();
         self.requests.forwarder.start_again();
-        // Whoever could hand leadership on to nobody has it still.
+        // A leader that found no successor during the repair becomes active again.
         self.start_leading(now);
         before
     }

@@ -11,18 +11,18 @@ use crate::member::reports::name_unknown_protocols;
 use crate::message::LeaderRequest;
 use crate::{Batch, MembershipChange, Now, Reason};
 
-/// Entries that a leader makes in one turn before it lets the others hear of it.
+/// The most entries that a leader proposes in a row before it handles Raft's output.
 const ENTRIES_PER_TURN: usize = 4;
 
 impl Member {
-    /// Hands out everything that is owed since the last drain.
+    /// Ends the turn, and returns all effects since the last drain.
     pub fn drain(&mut self, now: Now) -> MemberEffects {
-        // Whatever one part does may give another something to do: an election lets questions go, a question
-        // becomes an entry, an entry of a lone member is committed at once. Each round makes progress or is last.
+        // One room can create work for another: an election releases requests, and a request becomes an entry. So the
+        // loop below runs until Raft has no more effects.
         self.environment.hurried = false;
         self.leader.begin_turn();
         self.requests.set_now(now);
-        // Signs of life that came in this turn count before any lease is found to have run out.
+        // This turn's keepalives count before any lease expires.
         if self.requests.take_sign_of_life() {
             self.forward_to_leader(now);
         }
@@ -80,8 +80,8 @@ impl Member {
         std::mem::take(&mut self.environment.effects)
     }
 
-    /// What the core owes, with up to `room` bytes of the log to apply. Whoever leads has prepared the state after each entry
-    /// and only takes it over, so it gets all: a leader that has to go learns what it has decided before it learns that.
+    /// Takes Raft's effects, with up to `room` bytes of entries to apply. An active leader has no such limit, because
+    /// it only adopts prepared states. So a departing leader sees the commit of its decisions before it steps down.
     pub(super) fn drain_core(&mut self, room: usize) -> raft::Effects<Batch> {
         let most = if self.leader.is_active() { usize::MAX } else { room };
         let term = self.leader.active().map(LeaderState::term);
@@ -95,7 +95,7 @@ impl Member {
         self.consensus.drain(room)
     }
 
-    /// Lets questions go to the leader, if there is one and a way to it.
+    /// Passes unsent requests to the leader, if that is this member or a connected peer.
     fn forward_to_leader(&mut self, now: Now) {
         let Some(leader) = self.requests.due_leader(&self.consensus, now) else { return };
         if self.leader.is_active() {
@@ -114,7 +114,7 @@ impl Member {
         }
     }
 
-    /// A question came to this leader.
+    /// Dispatches a request that has reached this leader.
     pub(super) fn answer(&mut self, now: Now, asker: Requester, question: LeaderRequest, is_urgent: bool) {
         let Member { environment, consensus, connections, cluster, .. } = self;
         let timeout = environment.request_timeout();
@@ -157,8 +157,8 @@ impl Member {
         self.respond_from(now, refusal);
     }
 
-    /// Lets the protocols end what ran out, and the history stay within its bounds; once a drain, and bounded, so that
-    /// a mass expiry delays no heartbeat.
+    /// Expires leases and compacts the history. Runs once per drain with bounded work, so that a mass expiry delays no
+    /// heartbeat.
     fn expire_leases(&mut self, now: Now) {
         let Member { environment, consensus, connections, storage, .. } = self;
         if !self.leader.is_active() {
@@ -169,7 +169,7 @@ impl Member {
         self.with_context(now, |leader, context| leader.upkeep(context, disk_bytes));
     }
 
-    /// Decides what waits for this leader, as far as one turn should.
+    /// Runs the leader's part of a turn: membership changes, decisions and proposals.
     fn lead(&mut self, now: Now) {
         let is_ready = self.leader.active().is_some_and(LeaderState::is_ready_to_found);
         self.cluster.found_ensemble(
@@ -186,10 +186,10 @@ impl Member {
         self.check_level(now);
         let Some(leading) = self.leader.active_mut() else { return };
         leading.throttle(self.consensus.is_disk_behind(&self.environment));
-        // The first requests of a new ensemble wait for its level. Otherwise their decisions would have no record.
+        // The first requests of a new ensemble wait for its feature level. Otherwise the decision log would miss them.
         let may_decide = self.cluster.state.ensemble_id() != 0;
         for round in 0.. {
-            // What is decided while leadership is handed over would not be taken: it waits, in order.
+            // Raft accepts no proposal during a leadership transfer, so the requests stay in the backlog, in order.
             if may_decide && self.consensus.raft().accepts_proposals() {
                 if round == ENTRIES_PER_TURN {
                     break;
@@ -239,8 +239,8 @@ impl Member {
         work(&mut self.leader, &mut context);
     }
 
-    /// Shows the committed state if it moved on, or gave back history: what is given back is freed when nobody can see it any
-    /// more, and would else be freed all at once, with the next entry.
+    /// Publishes the committed state if it has advanced or released memory. That memory is freed only when readers drop
+    /// the old state. Without a publication, the next entry would free all of it at once.
     fn publish(&mut self) {
         if !self.repair.state.is_under_way() && self.machine.take_news() {
             self.environment.effects.publish = Some(self.published());
@@ -248,7 +248,7 @@ impl Member {
         }
     }
 
-    /// Whether a branch rests on the state. Giving back its history would make the branch useless.
+    /// Whether the branch of a long delta is based on the state. Reclaiming history would make the branch useless.
     fn has_branch(&self) -> bool {
         self.leader.active().is_some_and(LeaderState::has_branch) || self.machine.has_branch()
     }
@@ -273,10 +273,10 @@ impl Member {
         self.publish_same_rows();
     }
 
-    /// The newest state holds the same rows in less memory. That is freed once readers get this state.
+    /// Schedules the publication of a state that holds the same rows in less memory, so that readers drop the old one.
     fn publish_same_rows(&mut self) {
         match self.leader.active().map(LeaderState::settled) {
-            // It is shown with what is in flight.
+            // The next commits publish the leader's working state.
             Some(None) => {}
             settled => self.machine.publish_same_rows(settled.flatten()),
         }

@@ -1,4 +1,8 @@
 //! The work of an active leader: chooses the next request or expired lease, and calls its protocol within a budget.
+//!
+//! A *step* is the budget of one call: `limits.step_rows` rows of work. A protocol marks requests such as heartbeats as
+//! *urgent*, which exempts them from its flow control. `awake` is a time in nanoseconds, on a clock that omits pauses
+//! of this process.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +28,7 @@ use crate::member::leases::ages::LeaseAges;
 use crate::member::leases::checkpoints::Checkpoints;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Context, Expiry, LeaseRenewal, Limits, Now, Protocol, ProtocolId};
-/// Turns of deleting for which other protocols simply wait.
+/// A deletion of at most this many turns blocks the other protocols instead of reserving revisions.
 const SHORT_DELETION_TURNS: u64 = 8;
 
 /// The state of a leader besides its log. It lasts for at most one term.
@@ -34,26 +38,26 @@ pub(in crate::member) struct LeaderState {
     background: BackgroundQueue,
     checkpoints: Checkpoints,
     history: HistoryBound,
-    /// The cost of this turn's decisions. Requests may spend one step, and so may the ends of each protocol's leases.
+    /// The cost of this turn's decisions, in rows. Requests may spend one step, and so may each protocol's expiries.
     spent: u64,
 }
 
-/// What a leader's turn wants from Raft.
+/// The leader's next input for Raft.
 pub(super) enum RaftRequest {
-    /// Append this entry; say at which index with [`LeaderState::proposed`].
+    /// Append this entry, and report its index to [`LeaderState::proposed`].
     Propose(Batch),
-    /// Prove leadership; say so with [`LeaderState::proven`].
+    /// Start a ReadIndex round, and report its result to [`LeaderState::proven`].
     Barrier(Tag),
 }
 
 impl LeaderState {
-    /// Changes that the decisions of one entry may make, but for those of the last of them.
+    /// An entry takes no further decision once it has this many changes.
     const CHANGES_PER_ENTRY: u64 = 10_000;
 
-    /// Leases that run out in one turn at most, so that a mass expiry does not delay the heartbeat.
+    /// The most leases that expire in one turn, so that a mass expiry does not delay the heartbeat.
     const EXPIRIES_PER_TURN: usize = 256;
 
-    /// Starts to lead: `committed` is applied up to some entry, `tail` is the rest of the log, `backlog` came before.
+    /// Starts to lead. `tail` is the log after `committed`, and `backlog` holds the requests from the warm-up.
     ///
     /// # Errors
     /// The tail holds an entry that cannot be applied.
@@ -79,29 +83,28 @@ impl LeaderState {
         self.term
     }
 
-    /// The state after all that was decided, to give back memory of it.
+    /// The working state, for changes that need no delta, such as freeing memory.
     pub(in crate::member) fn newest_mut(&mut self) -> &mut State {
         self.decider.working.state_mut()
     }
 
-    /// All states that it holds, to damage them on purpose.
+    /// All states of this leader, for fault injection.
     #[cfg(debug_assertions)]
     pub(in crate::member) fn states_mut(&mut self) -> impl Iterator<Item = &mut State> {
         self.decider.pipeline.states_mut().chain(self.decider.working.states_mut())
     }
 
-    /// Takes a request of a member (perhaps this one). `timeout` is how long an asker waits for an answer, in
-    /// nanoseconds: what is older need not be decided any more.
+    /// Queues a request of any member. The requester waits `timeout` nanoseconds, so older requests need no decision.
     pub(in crate::member) fn request(&mut self, request: Request, timeout: u64) {
         self.decider.backlog.push(request, timeout);
     }
 
-    /// Takes a question for the read point.
+    /// Queues a request for the read index.
     pub(in crate::member) fn ask_read(&mut self, asker: Requester) {
         self.decider.replies.ask(asker, BarrierRequest::Read);
     }
 
-    /// Takes a question for a lease, which may begin its time anew.
+    /// Queues a request for a lease's remaining time. With `renew`, the lease first gets its full TTL again.
     pub(in crate::member) fn ask_lease(
         &mut self,
         asker: Requester,
@@ -116,7 +119,7 @@ impl LeaderState {
         self.decider.replies.ask(asker, BarrierRequest::Lease(lease));
     }
 
-    /// A lease's owner gave a sign of life: its time begins anew.
+    /// Renews a lease after a keepalive, unless its expiry is already running in the background.
     pub(in crate::member) fn heard(&mut self, lease: LeaseId, ages: &LeaseAges, awake: u64) {
         if self.background.is_ending(lease) {
             return;
@@ -127,13 +130,13 @@ impl LeaderState {
         }
     }
 
-    /// Whether there is a lease whose time is counted.
+    /// Whether this leader may have lease deadlines to watch.
     pub(in crate::member) fn keeps_leases(&self) -> bool {
         !self.decider.deadlines.is_empty()
     }
 
-    /// Whether the ensemble may be founded. The founding ends the mark of a restore, so it waits for the entry with the
-    /// first revision.
+    /// Whether the leader may found the ensemble, which gives the ensemble its ID. Founding clears the mark of a
+    /// restore, so it waits until the first revision after the restore is committed.
     pub(in crate::member) fn is_ready_to_found(&self) -> bool {
         !self.decider.replies.holds_reads() || self.decider.settled().is_some()
     }
@@ -154,7 +157,7 @@ impl LeaderState {
         self.newest_mut().enable_tables(|table| context.level.tables.contains(&table));
     }
 
-    /// Decides what waits, as far as one entry and the bounds allow.
+    /// Decides waiting requests, as far as one entry and the limits allow.
     pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
         self.follow_level(context);
         self.restore_leases(context);
@@ -163,7 +166,7 @@ impl LeaderState {
         }
     }
 
-    /// Decides requests in their turns: all of them, or only the urgent ones.
+    /// Decides requests in the backlog's fair order, until the entry is full or the budget is spent.
     fn decide_some(&mut self, context: &mut DecisionContext<'_>, urgent_only: bool) {
         let protocols = context.protocols;
         let limits = context.limits;
@@ -255,7 +258,7 @@ impl LeaderState {
         self.decider.backlog.charge(id, source, cost);
     }
 
-    /// Whether a protocol may have a decision now. Its bytes in the log delay all protocols, so they are bounded.
+    /// Whether a protocol may decide now. Its uncommitted bytes delay all protocols, so they are bounded.
     fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
         let uncommitted =
             self.decider.pipeline.uncommitted().of(protocol) + self.decider.working.uncommitted().of(protocol);
@@ -263,8 +266,8 @@ impl LeaderState {
         (is_urgent || has_room) && !self.background.waits_for_background(&self.decider, protocol, protocols)
     }
 
-    /// Ends leases whose time ran out, each by its protocol's own decision, as many as one turn should however much hangs on
-    /// them. A turn begins here.
+    /// Resets the turn's budget, continues the background decision, and lets the protocols end their expired leases.
+    /// The work is bounded, however many rows are attached to the leases.
     pub(in crate::member) fn expire(&mut self, context: &mut DecisionContext<'_>) {
         let protocols = context.protocols;
         let limits = context.limits;
@@ -275,7 +278,7 @@ impl LeaderState {
         self.background.go_on(&mut self.decider, context);
         self.decider.deadlines.fill(self.decider.working.state(), context.lease_ages);
         if self.decider.deadlines.is_due(context.awake) {
-            // The sign of life of an owner may be a request that waits.
+            // A waiting urgent request may be the heartbeat that renews a lease.
             self.decide_some(context, true);
             self.spent = 0;
         }
@@ -287,11 +290,11 @@ impl LeaderState {
         for (id, is_renewed, deadline) in self.decider.deadlines.take_due(context.awake, Self::EXPIRIES_PER_TURN) {
             let Some(&Lease { owner, ttl_milliseconds, .. }) = self.decider.working.state().lease(id) else { continue };
             let Some(protocol) = protocols.find(ProtocolId(owner)) else {
-                // Of a protocol that this version does not have; the next leader may.
+                // This release lacks the lease's protocol. The next leader may have it.
                 self.decider.retry_expiry(context, id, is_renewed);
                 continue;
             };
-            // A logged renewal looks like any other request.
+            // A logged renewal looks like any other request, so the lease waits for requests from before its deadline.
             let may_be_renewed = ttl_milliseconds > 0
                 && protocol.lease_renewal() == LeaseRenewal::Logged
                 && arrivals
@@ -311,8 +314,9 @@ impl LeaderState {
         }
     }
 
-    /// Ends one step's worth of a protocol's overdue leases, before its next request goes to the background. Otherwise a row of long
-    /// requests would keep them for ever. Leases with keep-alives stay, because these may wait behind that request.
+    /// Spends one step on a protocol's overdue leases, before its next request goes to the background. Otherwise a
+    /// series of long requests would keep them alive for ever. Leases with keepalives stay, because a keepalive may
+    /// wait behind that request.
     fn expire_before_background(
         &mut self,
         context: &mut DecisionContext<'_>,
@@ -342,12 +346,12 @@ impl LeaderState {
         }
     }
 
-    /// A member has connected, perhaps after a restart. The log tells it the time of the leases.
+    /// Schedules fresh lease checkpoints. A peer that has just connected may have lost its lease ages in a restart.
     pub(in crate::member) fn refresh_checkpoints(&mut self) {
         self.checkpoints.refresh();
     }
 
-    /// Lets the log know what is left of silent leases.
+    /// Adds checkpoints with the remaining time of unrenewed leases to the next entry.
     fn checkpoint(&mut self, context: &DecisionContext<'_>) {
         let unix_milliseconds = context.now.unix_milliseconds;
         let delta = self.checkpoints.write(
@@ -360,16 +364,16 @@ impl LeaderState {
         self.decider.note(delta, context.awake);
     }
 
-    /// Lets the log know of leases whose owners were heard again, whether there is room or not: the answers to them
-    /// rest on the entry that this becomes.
+    /// Resets the checkpoints of renewed leases, even if the entry is full: the responses to the renewals depend on it.
     fn restore_leases(&mut self, context: &DecisionContext<'_>) {
         let delta = self.checkpoints.restore(self.decider.working.state_mut(), context.now.unix_milliseconds);
         self.decider.note(delta, context.awake);
     }
 
-    /// Closes the turn: hands over what to ask of Raft for it, if anything. To be called until it gives nothing, each
-    /// time after what it gave was done. While Raft accepts no proposals what was decided waits, and all that rests on it: a
-    /// lease may run out in the very turn that begins to hand leadership over.
+    /// Returns the next input for Raft. The caller carries it out, and calls again until the result is `None`.
+    ///
+    /// While Raft `accepts` no proposals, the deltas and their replies wait. That happens if a lease expires in the
+    /// turn that starts a leadership transfer.
     pub(super) fn want(&mut self, accepts: bool, tag: Tag) -> Option<RaftRequest> {
         if !self.decider.working.is_sealed() {
             return accepts.then(|| RaftRequest::Propose(self.decider.working.seal()));
@@ -391,7 +395,8 @@ impl LeaderState {
         self.decider.replies.proven(&mut self.decider.pipeline, tag, index, owes, remaining)
     }
 
-    /// Leadership is over. What was never proposed is declined; what is in flight is nobody's knowledge now.
+    /// Ends the leadership, and declines the requests that were never proposed. Requests in flight get no response,
+    /// because their outcome is unknown.
     pub(in crate::member) fn resign(self, discarded: &mut Vec<State>) -> Vec<Response> {
         let decline = |asker| (asker, LeaderResponse::Declined(Decline::NotLeader));
         let mut told = self.decider.replies.resign();
@@ -401,7 +406,7 @@ impl LeaderState {
         told
     }
 
-    /// Whether there is something to decide and room for it.
+    /// Whether another turn could make progress at once.
     pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: u64) -> bool {
         let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
         let has_requests = self.decider.backlog.is_ready(is_open) && !self.decider.gathers(limits, now);
@@ -413,7 +418,7 @@ impl LeaderState {
         self.decider.deadlines.is_filling() || self.decider.deadlines.is_due(awake)
     }
 
-    /// What the turns have left for the member, since this was last asked.
+    /// Takes the effects and counts since the last call.
     pub(super) fn take_report(&mut self) -> Report {
         std::mem::take(&mut self.decider.report)
     }
@@ -494,7 +499,8 @@ impl LeaderState {
     }
 }
 
-/// Whether a request arrived before a deadline that has passed. The two times are of different clocks, so their ages are compared.
+/// Whether a request arrived before a deadline that has passed. The two times are of different clocks, so their ages
+/// are compared.
 fn came_in_time(context: &DecisionContext<'_>, arrived: u64, deadline: u64) -> bool {
     context.now.nanoseconds.saturating_sub(arrived) > context.awake.saturating_sub(deadline)
 }

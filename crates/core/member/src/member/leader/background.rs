@@ -1,14 +1,18 @@
-//! Decisions that are atomic and take long. Their own protocol waits for them, and the others go on.
+//! Background decisions: atomic requests and expiries that take too long for one turn. Their own protocol waits for
+//! them, and the other protocols continue.
 //!
-//! 1. A [`Job`] decides on a copy of the state, on another thread. The copy may be at a revision ahead, which is then reserved.
-//! 2. Every member applies the delta to a [`Branch`], a bounded part in each turn. The leader announces it to the others.
-//! 3. The leader advances to the reserved revision, merges the branch, and proposes the delta. The others merge it at the commit.
+//! 1. A [`Job`] decides on a copy of the state, on another thread. The copy may be at a future revision, which is then
+//!    *reserved*: other protocols can use the revisions up to that one.
+//! 2. The leader announces the delta. Every member applies it to a [`Branch`], a bounded part in each turn.
+//! 3. The leader advances to the reserved revision, merges the branch, and proposes the delta. The followers merge
+//!    their branches at the commit.
 //!
-//! The first attempt reserves nothing, so revisions have no gap unless another protocol writes. If one takes the revision, the next
-//! attempt reserves more. The others wait only at the end of the last attempt's revisions.
+//! The first attempt reserves nothing, so revisions have no gap unless another protocol writes. If such a write takes
+//! the decision's revision, the next attempt reserves more. Other protocols wait only when they have used up the
+//! revisions of the last attempt.
 //!
-//! Invariant: **nothing rests on such a decision before step 3**. A leader that goes earlier leaves nothing of it. It may not know
-//! what was asked for.
+//! Invariant: **no reply or entry depends on a background decision before step 3.** If the leader is deposed earlier,
+//! the decision has no effect.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,23 +29,23 @@ use crate::member::common::job::{Call, Decided, Job, JobResult, Task};
 use crate::member::common::request::Requester;
 use crate::{Protocol, ProtocolId};
 
-/// Attempts at which the other protocols may take the revision of a decision.
+/// The number of attempts in which other protocols may take the revision of a decision.
 const ATTEMPTS: u32 = 3;
-/// Each attempt reserves so many times the revisions of the one before, or of what the others used meanwhile.
+/// An attempt reserves this multiple of the revisions that other protocols used during the previous attempt.
 const GROWTH: u64 = 16;
 /// The fewest revisions that are reserved, if any are.
 const RESERVED_MIN: u64 = 1024;
-/// Steps that one decision may cost in all, which is about a minute. A decision that never ends fails there.
+/// The most steps of `limits.step_rows` for one decision: about a minute. An endless decision fails at this limit.
 const MOST_STEPS: u64 = 1 << 15;
 
-/// A decision that waits for the background, or is under way there. Only the first of them is under way.
+/// A queued background decision. Only the first one in the queue runs.
 struct Background {
     protocol: Arc<dyn Protocol>,
     task: Task,
     call: Call,
-    /// Attempts that are left after this one. Without any, the others wait rather than take its revision.
+    /// The attempts left after this one. At zero, other protocols wait rather than take the decision's revision.
     attempts: u32,
-    /// How far the copy is ahead of the working state when the job starts.
+    /// The number of revisions by which the job's copy is ahead of the working state at its start.
     reserved: u64,
     /// The revision of the copy.
     revision: u64,
@@ -52,7 +56,7 @@ struct Background {
 
 enum Stage {
     Waiting,
-    /// The number of the job.
+    /// The job with this number is running.
     Deciding(u64),
     Decided(Box<JobResult>),
     Applying(Box<Applying>),
@@ -64,15 +68,15 @@ struct Applying {
     branch: Option<Branch>,
     /// Whether the delta takes long to apply, and is announced.
     is_long: bool,
-    /// When it began and when the branch was whole, in nanoseconds awake.
+    /// When applying began and when the branch was complete, in nanoseconds of the awake clock.
     began: u64,
     whole_at: Option<u64>,
-    /// The entry after which the followers begin, and those that have not finished.
+    /// The index after which the followers start their branches, and the followers that have not finished.
     followers: (u64, BTreeSet<NodeId>),
 }
 
 impl Background {
-    /// Who waits for it and may ask again.
+    /// The requester, if no step of its request has taken effect, so that a retry is safe.
     fn asker(&self) -> Option<Requester> {
         match &self.task {
             Task::Request(request) if !request.is_begun() => Some(request.asker),
@@ -80,7 +84,7 @@ impl Background {
         }
     }
 
-    /// The copy of the state that it changed.
+    /// Drops the decision, and returns its branch's copy of the state.
     fn abandon(self) -> Option<State> {
         match self.stage {
             Stage::Applying(applying) => applying.branch.map(Branch::abandon),
@@ -100,7 +104,7 @@ impl BackgroundQueue {
         self.queue.is_empty()
     }
 
-    /// Takes a task of which the working state has nothing. `is_short`: the others simply wait for it.
+    /// Queues a task whose call was rolled back. With `is_short`, no revision is reserved, and other protocols wait.
     pub(super) fn decide_in_background(
         &mut self,
         decider: &mut Decider,
@@ -143,17 +147,17 @@ impl BackgroundQueue {
             || protocols.iter().any(|known| known.id() == protocol && known.writes_other_tables())
     }
 
-    /// Whether it is decided, but not written down yet, that this lease ran out.
+    /// Whether the expiry of this lease is in the queue, and so is not yet in the log.
     pub(super) fn is_ending(&self, lease: LeaseId) -> bool {
         self.queue.iter().any(|decision| matches!(decision.task, Task::Expiry(ending, _) if ending == lease))
     }
 
-    /// Whether a branch rests on the working state, whose history must therefore stay as it is.
+    /// Whether a branch is based on the working state, whose history must therefore stay unchanged.
     pub(super) fn has_branch(&self) -> bool {
         self.applying().is_some()
     }
 
-    /// Whether the next turn gets on with the decision under way.
+    /// Whether the next turn can advance the running decision.
     pub(super) fn has_background_work(&self) -> bool {
         self.queue.front().is_some_and(|first| match &first.stage {
             Stage::Waiting | Stage::Decided(_) => true,
@@ -162,7 +166,7 @@ impl BackgroundQueue {
         })
     }
 
-    /// A job has ended.
+    /// Stores the result of the running job. Results of abandoned jobs are ignored.
     pub(super) fn job_done(&mut self, result: Box<JobResult>) {
         if let Some(first) = self.queue.front_mut()
             && matches!(first.stage, Stage::Deciding(number) if number == result.number)
@@ -171,7 +175,7 @@ impl BackgroundQueue {
         }
     }
 
-    /// These followers were told to apply the delta after the entry `after`.
+    /// Records the followers that were asked to apply the delta after the entry `after`.
     pub(super) fn announced(&mut self, after: u64, followers: BTreeSet<NodeId>) {
         if let Some(applying) = self.applying_mut() {
             applying.followers = (after, followers);
@@ -187,7 +191,7 @@ impl BackgroundQueue {
         }
     }
 
-    /// Goes on with the decision under way, as far as one turn should.
+    /// Advances the running decision by one turn's work.
     pub(super) fn go_on(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
         self.start_job(decider, context);
         let Some(mut first) = self.queue.pop_front() else { return };
@@ -206,7 +210,7 @@ impl BackgroundQueue {
         let most = context.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
             let whole_at = *applying.whole_at.get_or_insert(context.awake);
-            // A slow follower delays only its own clients. No follower is waited for while all protocols wait.
+            // A slow follower delays only its own clients. The leader waits for none while all protocols are blocked.
             let others_wait = first.attempts == 0 && decider.working.state().revision() >= first.revision;
             if others_wait || context.awake - whole_at > (whole_at - applying.began).max(context.timeout) {
                 applying.followers.1.clear();
@@ -240,7 +244,7 @@ impl BackgroundQueue {
         });
     }
 
-    /// Gives the decision back unless it ends here.
+    /// Starts a branch for a job's result. Returns `None` if the decision has failed, or is queued for another attempt.
     fn begin_to_apply(
         &mut self,
         decider: &mut Decider,
@@ -277,7 +281,7 @@ impl BackgroundQueue {
             self.decide_again(first);
             return None;
         }
-        // A rollback of another decision must leave the very same tables.
+        // A rollback of another decision must restore the very tables on which the branch is based.
         decider.working.save();
         let is_long = takes_long(decider.working.state(), decided.delta.as_deref().into_iter(), context.limits);
         decider.report.announcement = decided.delta.clone().filter(|_| is_long);
@@ -285,7 +289,8 @@ impl BackgroundQueue {
         Some((first, Box::new(Applying { decided, branch, is_long, began: context.awake, whole_at: None, followers })))
     }
 
-    /// The decision is the last one of its entry, because a rollback would apply it once more.
+    /// Merges the branch into the working state. That closes the entry, because the rollback of a later decision would
+    /// apply the long delta again.
     fn merge(&mut self, decider: &mut Decider, context: &DecisionContext<'_>, first: Background, applying: Applying) {
         let before = decider.working.state().clone();
         let is_long = applying.is_long;
@@ -308,7 +313,7 @@ impl BackgroundQueue {
         }
     }
 
-    /// Another protocol took the revision.
+    /// Queues another attempt with more reserved revisions, because another protocol took the decision's revision.
     fn reserve_more(&mut self, decider: &Decider, first: Background) {
         let used = first.reserved + (decider.working.state().revision() - first.revision);
         let attempts = first.attempts.saturating_sub(1);
@@ -316,7 +321,7 @@ impl BackgroundQueue {
         self.queue.push_front(Background { attempts, reserved, stage: Stage::Waiting, ..first });
     }
 
-    /// Another decision changed what this one rests on, such as a lease of the same ID. The others wait for the next attempt.
+    /// Queues another attempt after a conflict, such as a grant of the same lease ID. Other protocols wait for it.
     fn decide_again(&mut self, first: Background) {
         self.queue.push_front(Background { attempts: 0, reserved: 0, stage: Stage::Waiting, ..first });
     }
@@ -346,7 +351,7 @@ impl BackgroundQueue {
     }
 }
 
-/// Whether each lease that a delta grants is as free or as taken as when it was decided.
+/// Whether each lease that the delta grants has the same owner in both states, or exists in neither.
 fn has_same_owners(delta: &[u8], base: &State, state: &State) -> bool {
     let owner = |state: &State, lease| state.lease(lease).map(|lease| lease.owner);
     let delta = state::Delta::decode(delta).expect("a delta that was just encoded is well formed");
@@ -356,7 +361,7 @@ fn has_same_owners(delta: &[u8], base: &State, state: &State) -> bool {
     })
 }
 
-/// The followers drop their branches too, when no delta at all is announced.
+/// Discards a branch's state. The announcement of an empty delta makes the followers drop their branches too.
 fn give_up_branch(decider: &mut Decider, copy: State, is_long: bool) {
     if is_long {
         decider.report.discarded.push(copy);

@@ -21,13 +21,13 @@ pub(in crate::member) struct DecisionContext<'a> {
     pub(super) lease_ages: &'a LeaseAges,
     /// The feature level in force.
     pub(super) level: &'a FeatureLevel,
-    /// What stands against growth beside the quota.
+    /// The lack of disk space that restricts writes, if any.
     pub(super) scarce: Option<LowSpace>,
     /// This member.
     pub(super) own: NodeId,
-    /// Whether all members take a revision that was reserved ahead.
+    /// Whether all members accept deltas with a reserved revision: see [`super::background`].
     pub(super) may_reserve: bool,
-    /// How long a follower that applies an announced delta is waited for at least, in nanoseconds.
+    /// The shortest wait for a follower that applies an announced delta, in nanoseconds.
     pub(super) timeout: u64,
     pub(super) now: Now,
     pub(super) awake: u64,

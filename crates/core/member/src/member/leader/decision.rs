@@ -18,7 +18,7 @@ use crate::member::leases::deadlines::Deadlines;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Limits, Now, Protocol, ProtocolId, Step};
 
-/// A lease whose end failed is tried again after its own time, but not before so many milliseconds.
+/// A failed expiry is retried after the lease's TTL, but not sooner than this.
 const RETRY_MILLISECONDS: u64 = 1_000;
 
 /// The parts that a decision changes, whether it ran on the core thread or in the background.
@@ -43,8 +43,10 @@ impl Decider {
         }
     }
 
-    /// Puts a decision that the working state has into the turn, behind `advance`, unless something stands against it. `before` is
-    /// the state to go back to if the quota might.
+    /// Adds a decision to the next entry, or rolls it back if it exceeds a limit.
+    ///
+    /// The working state already has the decision's changes. `before` is the state without them, and is given if the
+    /// quota or a full disk might refuse them. `advance` is a delta that moves to a reserved revision first.
     pub(super) fn conclude(
         &mut self,
         context: &DecisionContext<'_>,
@@ -79,18 +81,18 @@ impl Decider {
             (Task::Request(_), None) => unreachable!("the call for a request gives a step"),
             (Task::Expiry(lease, is_renewed), _) => match self.working.state().lease(lease) {
                 None => self.report.of(protocol.id()).expired += 1,
-                // The protocol did nothing but leave it no time. Asking again in each turn would only fill the log.
+                // The protocol only set the TTL to zero. Calling it again in each turn would only fill the log.
                 Some(left) if left.ttl_milliseconds == 0 && is_idle => {
                     self.deadlines.defer(lease, 0, context.awake, context.awake);
                 }
-                // The protocol left it no time, and is asked again. Or it did not end it.
+                // A TTL of zero means an expiry in steps, and the next step is scheduled. Otherwise the expiry failed.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
                 Some(_) => self.retry_expiry(context, lease, is_renewed),
             },
         }
     }
 
-    /// A protocol's code panicked, and what it wrote is rolled back.
+    /// Records a protocol's panic, and fails the task. The caller has rolled back the changes.
     pub(super) fn panicked(
         &mut self,
         context: &DecisionContext<'_>,
@@ -103,7 +105,7 @@ impl Decider {
         self.decline(context, task, Decline::Panicked);
     }
 
-    /// Ends a task of which the working state has nothing but earlier steps.
+    /// Fails a task whose last call was rolled back. Its earlier steps stay in effect.
     pub(super) fn decline(&mut self, context: &DecisionContext<'_>, task: Task, decline: Decline) {
         match task {
             Task::Request(request) => {
@@ -113,6 +115,7 @@ impl Decider {
         }
     }
 
+    /// Schedules another attempt to end a lease, if the lease still exists.
     pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId, is_renewed: bool) {
         if let Some(lease) = self.working.state().lease(id) {
             self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
@@ -125,8 +128,8 @@ impl Decider {
         self.working.undo(self.pipeline.last_state().unwrap_or(context.committed));
     }
 
-    /// Puts a finished transaction into the turn, and takes note of the leases it began and ended. Gives one that it left no time
-    /// but some rows: those go by and by.
+    /// Adds a delta to the next entry, and updates the deadlines of the leases that it grants or revokes. Returns a
+    /// lease that now has a TTL of zero but still has rows: later steps delete those.
     pub(super) fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
         let delta = delta?;
         let mut timeless = None;
@@ -155,13 +158,14 @@ impl Decider {
         self.pipeline.push(index, state, responses, bytes, by_protocol, now);
     }
 
-    /// The working state, if nothing is decided that is not committed.
+    /// The working state, if all its changes are committed.
     pub(super) fn settled(&self) -> Option<&State> {
         (self.pipeline.is_empty() && self.working.is_sealed()).then_some(self.working.state())
     }
 
-    /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync, messages, and a copy of
-    /// each tree node that it changes. Below `entries_in_flight`, no request waits. Over a long distance, pacing ends the wait sooner.
+    /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync,
+    /// messages, and a copy of each tree node that it changes. Below `entries_in_flight`, no request waits. Over a long
+    /// distance, pacing ends the wait sooner.
     pub(super) fn gathers(&self, limits: &Limits, now: Now) -> bool {
         self.pipeline.len() >= limits.entries_in_flight
             && self.working.is_sealed()

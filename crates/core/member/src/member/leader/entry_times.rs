@@ -1,4 +1,4 @@
-//! Times of the leader's entries, from their first request to their commit. It knows nothing of what an entry changes.
+//! Timestamps of the leader's entries, from their first request to their commit, for traces. All are in nanoseconds.
 
 use std::collections::VecDeque;
 
@@ -23,13 +23,13 @@ struct Timed {
 }
 
 impl EntryTimes {
-    /// The next entry answers this request.
+    /// Records a request whose reply waits for the next entry.
     pub(super) fn decided(&mut self, request: &Request) {
         let own = (request.arrived, request.began.unwrap_or(request.arrived));
         self.next = Some(self.next.map_or(own, |next| (next.0.min(own.0), next.1.min(own.1))));
     }
 
-    /// The requests so far changed nothing, and get no entry.
+    /// Forgets the recorded requests, which changed nothing and get no entry.
     pub(super) fn skip(&mut self) {
         self.next = None;
     }
@@ -40,7 +40,7 @@ impl EntryTimes {
         self.in_flight.push_back(Timed { trace, ticket: None, is_turn_over: false });
     }
 
-    /// Time stands still within a turn. Without this call, a long turn would count as the disk's time.
+    /// Dates this turn's proposals at the turn's end. Otherwise a long turn would count as the disk's time.
     pub(in crate::member) fn turn_ended(&mut self, now: u64) {
         for entry in self.in_flight.iter_mut().rev().take_while(|entry| !entry.is_turn_over) {
             entry.trace.proposed = now;
@@ -48,14 +48,14 @@ impl EntryTimes {
         }
     }
 
-    /// This write holds all entries that no earlier write has.
+    /// Assigns a log write to all entries that no earlier write holds.
     pub(in crate::member) fn began_to_write(&mut self, ticket: Ticket) {
         for entry in self.in_flight.iter_mut().rev().take_while(|entry| entry.ticket.is_none()) {
             entry.ticket = Some(ticket);
         }
     }
 
-    /// This write and all before it are durable.
+    /// Records that this write and all earlier ones are durable.
     pub(in crate::member) fn written(&mut self, ticket: Ticket, now: u64) {
         let unwritten = self.in_flight.iter_mut().rev().take_while(|entry| entry.trace.written.is_none());
         for entry in unwritten.filter(|entry| entry.ticket.is_some_and(|own| own <= ticket)) {

@@ -1,4 +1,4 @@
-//! The leader keeps the history of each protocol within its limits. It may not know what the changes mean.
+//! Automatic compaction: the leader keeps the history of each protocol within its limits of size and age.
 
 use state::Retained;
 
@@ -11,16 +11,16 @@ use crate::clock::MILLISECOND;
 /// The leader's automatic compaction.
 #[derive(Default)]
 pub(super) struct HistoryBound {
-    /// When the age of the history is looked at next, in nanoseconds awake.
+    /// The next check of the history's age, in nanoseconds of the awake clock.
     ages_due: u64,
 }
 
 impl HistoryBound {
-    /// How often the age of the history is looked at, in nanoseconds.
+    /// The interval between checks of the history's age, in nanoseconds.
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
-    /// Compacts the older half of each history that outgrew its limits, and what is too old. The disks of all voters have room for
-    /// `disk_bytes` of history.
+    /// Compacts each oversized history to half its limit, and drops revisions that are too old. The disks of all voters
+    /// have room for `disk_bytes` of history.
     pub(super) fn bound_history(
         &mut self,
         decider: &mut Decider,
@@ -45,9 +45,9 @@ impl HistoryBound {
             let table = history.table();
             let bytes = if context.protocols.has_long_history(table) { long } else { short };
             let too_old = age.and_then(|age| outlived(history, age, now));
-            // Watchers learn of a change from a committed state, so no change goes before one has shown it.
+            // Watchers read changes from committed states, so compaction stops at the committed revision.
             let due = outgrown(history, bytes, limits).max(too_old).map(|due| due.min(context.committed.revision()));
-            // A large deletion frees no room while it is the compaction point.
+            // A large deletion frees no space while its revision is the compaction point.
             let is_in_the_way =
                 context.scarce.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
             Some((table, due.max(is_in_the_way.then(|| state.compacted_of(table) + 1))?))
@@ -55,7 +55,8 @@ impl HistoryBound {
         let due: Vec<_> = state.histories().filter_map(until).collect();
         let Some(newest) = due.iter().map(|(_, revision)| *revision).max() else { return };
         let mut transaction = decider.working.state_mut().begin(now);
-        // That deletion may be the newest revision. At the last possible revision it stays.
+        // Compacting past a deletion at the newest revision needs a new revision. That fails only at the last possible
+        // revision, and the deletion then stays.
         let _ = transaction.advance(newest);
         for (table, revision) in due {
             // Nothing to compact is no error: the compaction point may be there already.
@@ -65,7 +66,7 @@ impl HistoryBound {
         decider.note(delta, context.awake);
     }
 
-    /// `limits.history_age` in milliseconds, if it is set and it is time to look at it.
+    /// `limits.history_age` in milliseconds, if that limit is set and its check is due.
     fn age_to_check(&mut self, context: &DecisionContext<'_>) -> Option<u64> {
         let age = u64::try_from(context.limits.history_age.as_millis()).unwrap_or(u64::MAX);
         if age == 0 || context.awake < self.ages_due {
@@ -76,8 +77,8 @@ impl HistoryBound {
     }
 }
 
-/// The most bytes that one history may have, if all together may have `total`. Small histories stay whole, and the others share the
-/// rest equally.
+/// The most bytes that one history may have, if all together may have `total`. Small histories stay whole, and the
+/// others share the rest equally.
 fn fair_share(mut sizes: Vec<u64>, mut total: u64) -> u64 {
     sizes.sort_unstable();
     for (place, size) in sizes.iter().enumerate() {
@@ -90,8 +91,8 @@ fn fair_share(mut sizes: Vec<u64>, mut total: u64) -> u64 {
     u64::MAX
 }
 
-/// Up to which revision to compact because there is too much history. Only its own revisions count: the shared revision also
-/// moves with other protocols, and can jump.
+/// The revision to compact to, if the history is too large. Only the history's own revisions count: the shared revision
+/// also moves with other protocols, and can jump.
 fn outgrown(history: Retained<'_>, bytes: u64, limits: &Limits) -> Option<u64> {
     let are_many = history.revisions() > limits.history_revisions;
     let revisions = if are_many { limits.history_revisions / 2 } else { usize::MAX };
@@ -99,8 +100,8 @@ fn outgrown(history: Retained<'_>, bytes: u64, limits: &Limits) -> Option<u64> {
     is_over.then(|| history.revision_leaving(bytes / 2, revisions))
 }
 
-/// Up to which revision to compact because it is too old. It waits until an eighth more than the limit is over, so that a steady
-/// trickle of changes does not make an entry for each of them.
+/// The revision to compact to, if the history is too old. The age must exceed the limit by an eighth, so that a steady
+/// trickle of changes does not cause one compaction each.
 fn outlived(history: Retained<'_>, age_milliseconds: u64, now_milliseconds: u64) -> Option<u64> {
     history.revision_before(now_milliseconds.saturating_sub(age_milliseconds.saturating_add(age_milliseconds / 8)))?;
     history.revision_before(now_milliseconds.saturating_sub(age_milliseconds))

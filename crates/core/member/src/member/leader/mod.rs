@@ -1,5 +1,28 @@
 //! The leader: decides requests on a working state, proposes the changes as log entries, and releases the responses.
 //!
+//! To *decide* a request is to run its protocol's code. The result is a reply and a *delta*, a list of row changes.
+//!
+//! # Problem
+//!
+//! A decision must see all earlier decisions, but waiting for each commit would allow only one write per round trip.
+//! Yet uncommitted changes can be lost, and a leader can be deposed without knowing it.
+//!
+//! # Rule
+//!
+//! The leader decides on its *working state*: the committed state plus all uncommitted changes ([`working`]). It keeps
+//! the state after each proposed entry, and adopts that state at the commit ([`pipeline`]). A reply waits until all
+//! changes that its decision saw are committed, and a majority has confirmed the leader since. [`replies`] explains
+//! that, and linearizable reads.
+//!
+//! # Example
+//!
+//! 1. Client A creates the key `lock`. The working state gets the key, and the leader proposes entry 8.
+//! 2. Client B tries to create `lock` too. The working state has the key, so B's reply is "exists", without a delta.
+//! 3. Both replies wait for the commit of entry 8. A new leader could overwrite that entry, which would make both
+//!    false.
+//!
+//! # Terms and dependencies
+//!
 //! A leader is *active* while it decides requests. A member that Raft has elected is not active while it applies a long
 //! log (`warm_up`), or after it has given up its state for a repair.
 //!
@@ -51,7 +74,7 @@ use crate::{Counters, DiaryKind, Now, PeerMessage, ProtocolId, ProtocolWork, res
 pub(super) struct Leader {
     active: Option<LeaderState>,
     warm_up: WarmUp,
-    /// When requests that gather get their entry unless a commit comes first, in nanoseconds.
+    /// When waiting requests get their shared entry unless a commit comes first, in nanoseconds.
     gathers_until: Option<u64>,
     stats: Stats,
     /// Only the counters of a leader's work are used.
@@ -106,7 +129,7 @@ impl Leader {
         self.warm_up.end()
     }
 
-    /// Begins to lead as soon as what is left to apply of its log is little enough for this turn.
+    /// Activates the leader if one turn can apply the rest of its log. Otherwise the warm-up begins or continues.
     pub(super) fn start(
         &mut self,
         environment: &mut Environment,
@@ -178,7 +201,7 @@ impl Leader {
                 let last = consensus.raft().last().index;
                 consensus.step(Input::Propose(tag, batch));
                 let index = consensus.raft().last().index;
-                assert!(index == last.next(), "a core that accepts proposals appends them");
+                assert!(index == last.next(), "Raft appends a proposal that it accepts");
                 self.counters.proposed += 1;
                 leading.proposed(index, bytes, now);
             }
@@ -208,7 +231,7 @@ impl Leader {
         declined
     }
 
-    /// Carries out and counts what the leader's turns have left.
+    /// Emits the effects in the active leader's report, and adds its counts to the totals.
     fn take_report(&mut self, environment: &mut Environment, consensus: &Consensus, connections: &Connections) {
         let Some(leading) = &mut self.active else { return };
         let report = leading.take_report();
@@ -221,7 +244,7 @@ impl Leader {
         }
     }
 
-    /// Tells the followers of a delta that this leader will propose. It waits a bounded time for them.
+    /// Sends a long delta to the followers before its proposal, so that they can apply it ahead of the commit.
     fn announce(
         &mut self,
         environment: &mut Environment,
@@ -257,6 +280,7 @@ impl Leader {
         Some((state, responses))
     }
 
+    /// Renews leases whose keepalives need no response. Only an active leader does so.
     pub(super) fn touched_here(&mut self, environment: &Environment, lease_ages: &LeaseAges, leases: &[LeaseId]) {
         if let Some(leading) = &mut self.active {
             for &lease in leases {
@@ -265,7 +289,7 @@ impl Leader {
         }
     }
 
-    /// A decision in the background has ended.
+    /// Passes the result of a background job to the active leader, if there is one.
     pub(super) fn job_done(&mut self, result: Box<JobResult>) {
         if let Some(leading) = &mut self.active {
             leading.job_done(result);

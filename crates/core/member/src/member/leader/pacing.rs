@@ -1,8 +1,9 @@
-//! Pacing of entries between members that are far apart. It knows only the times of proposals and commits.
+//! Pacing of entries between members that are far apart.
 //!
-//! Under load, requests wait for a commit and share the next entry. Over a long distance, that wait would add much of a round trip to
-//! each write. So the leader spreads up to [`ENTRIES_PER_COMMIT`] entries over the time of one commit. Load makes commits slower too,
-//! and more entries would add to it. Only the shortest recent commit tells the distance.
+//! Under load, requests wait for a commit and share the next entry. Over a long distance, that wait would add much of a
+//! round trip to each write. So the leader spreads up to [`ENTRIES_PER_COMMIT`] entries over the time of one commit.
+//! Load slows commits too, and more entries would add to the load. So only the shortest recent commit measures the
+//! distance.
 
 use std::collections::VecDeque;
 
@@ -10,14 +11,14 @@ use raft::Index;
 
 use crate::clock::MILLISECOND;
 
-/// A request waits at most this part of a commit's time for its entry.
+/// The number of paced entries in the time of one commit.
 const ENTRIES_PER_COMMIT: u64 = 8;
 /// Paced entries are at least this far apart, in nanoseconds. Each costs every member a sync.
 const SPACING_MIN: u64 = 2 * MILLISECOND;
-/// The shortest commit is that of this period and the one before, in nanoseconds.
+/// The length of a measuring period, in nanoseconds. Commits of the last two periods count as recent.
 const PERIOD: u64 = 5_000 * MILLISECOND;
 
-/// Times are in nanoseconds.
+/// The recent commit latencies. Times are in nanoseconds.
 #[derive(Default)]
 pub(super) struct Pacing {
     /// The entries in flight with the times of their proposals, the oldest first.
@@ -42,7 +43,8 @@ impl Pacing {
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
     }
 
-    /// The time from which the next entry need not wait for a commit. `None`: enough entries are in flight for the distance.
+    /// The time from which the next entry need not wait for a commit. `None`: enough entries are in flight for the
+    /// distance.
     pub(super) fn next_entry_at(&self) -> Option<u64> {
         let commit = self.shortest.into_iter().flatten().min()?;
         let spacing = (commit / ENTRIES_PER_COMMIT).max(SPACING_MIN);

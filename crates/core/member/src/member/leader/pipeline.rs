@@ -11,7 +11,7 @@ use crate::member::apply::batch::apply_batch;
 use crate::member::common::request::Response;
 use crate::{Batch, Limits, Now};
 
-/// Entries of the log, with what they change.
+/// A new leader's unapplied entries. No-op and membership entries have no batch.
 pub(super) type Tail = Vec<(Index, Option<Batch>)>;
 
 /// The entries in flight, and the limits on them.
@@ -32,7 +32,7 @@ pub(super) struct Pipeline {
 struct InFlight {
     index: Index,
     state: State,
-    /// What leaves when the entry is committed.
+    /// The responses that wait for the commit of this entry.
     told: Vec<Response>,
     bytes: usize,
     by_protocol: Tally,
@@ -115,9 +115,9 @@ impl Pipeline {
         self.pacing.proposed(index, now.nanoseconds);
     }
 
-    /// The entry at `index` is committed: gives the state after it, if the entry changed any, and the replies that waited for it.
+    /// Removes a committed entry. Returns the state after it and its responses, or `None` if it was not in flight.
     pub(super) fn committed(&mut self, index: Index, now: Now) -> Option<(State, Vec<Response>)> {
-        // Changes of membership are entries too, but the core's own: nothing of theirs is in flight here.
+        // Raft appends membership entries itself, so they may be missing here.
         let entry = self.in_flight.pop_front_if(|entry| entry.index <= index)?;
         assert!(entry.index == index, "a leader adopts its entries in order, without leaving one out");
         self.in_flight_bytes -= entry.bytes;

@@ -1,16 +1,16 @@
-//! The quota: what makes the state grow is refused above the hard mark, and people are warned above the soft one.
+//! The quota: above `quota.hard_bytes`, the leader refuses requests that make the state grow.
 //!
-//! What does not make it grow is always let through: deletions, ends of leases, compaction, and replacing a row by one that
-//! is no larger. So there is nothing to disarm: as soon as something was deleted, writes go on by themselves.
+//! All other changes pass: deletions, lease expiries, compaction, and replacing a row by one that is no larger. So
+//! there is no alarm to disarm: writes resume as soon as enough data are deleted.
 //!
-//! A protocol may always grow to its reserve, a sixteenth of the hard mark, so the state can pass the mark by the reserves. It never
-//! grows beyond its own `NAME.quota_bytes`.
+//! A protocol may always grow to its *reserve*, a sixteenth of the hard limit, so the state can exceed the limit by the
+//! reserves. A protocol's own `NAME.quota_bytes` holds even within its reserve.
 //!
-//! The numbers in a row get wider when it is written again. Some stand in the value, where they look like data. So a request that adds no
-//! row may add [`HEADER_BYTES`] for each row that it puts, until the state passes the mark by that much for all its rows.
-//! That allowance is at most a quarter of the mark: tiny rows would otherwise multiply it.
+//! A row's revisions and counters get wider when it is rewritten. Some are part of the value, where they look like
+//! data. So a request that adds no row may add [`HEADER_BYTES`] for each row that it puts. That ends when the state
+//! exceeds the limit by that much for all its rows.
 //!
-//! It knows bytes, and nothing of what they are for.
+//! This allowance is at most a quarter of the limit: tiny rows would otherwise multiply the quota.
 
 use bytes::Bytes;
 use state::{Delta, Edit, State, TableSpec};
@@ -19,13 +19,14 @@ use super::context::DecisionContext;
 use crate::member::storage::disk_space::LowSpace;
 use crate::{Protocol, ProtocolId, bytes_used};
 
-/// New rows of one request for which [`is_near`] leaves room. A request with more may pass the quota once, by their overhead.
+/// New rows of one request for which [`is_near`] leaves room. A request with more may pass the quota once, by their
+/// overhead.
 const ROWS_PER_REQUEST: u64 = 16 * 1024;
 
 /// The bytes that [`Protocol::cache_tables`] may always hold.
 const CACHE_BYTES: u64 = 256 << 10;
 
-/// A change that would make the state grow, and what stands against it.
+/// The size and the limit for which the quota refuses a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OverQuota {
     /// Bytes that the state, or the protocol's part of it, would have grown to.
@@ -34,10 +35,11 @@ pub(super) struct OverQuota {
     pub(super) limit: u64,
 }
 
-/// Whether one request of this protocol might be refused for lack of room, so that the state before it should be kept.
+/// Whether the quota or a full disk might refuse this protocol's next request. The caller then keeps a state for the
+/// rollback.
 pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
     let limits = context.limits;
-    // What a request changes is bounded by its delta, which holds every row that it puts.
+    // A request's growth is bounded by the size of its delta, which holds every row that it puts.
     let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
     let is_near_own = |id: ProtocolId, limit: u64| {
         protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
@@ -50,7 +52,7 @@ pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, st
             .any(|quota| quota.bytes.is_some_and(|limit| is_near_own(quota.protocol, limit)))
 }
 
-/// Lets the change from one state to the other through, unless a protocol grows beyond what it may hold. An import counts for the
+/// Admits the change from `before` to `after`, unless a protocol grows beyond its quota. An import counts for the
 /// protocols whose tables it writes.
 pub(super) fn admit(
     context: &DecisionContext<'_>,
@@ -116,7 +118,7 @@ fn fills_only_cache(owner: &dyn Protocol, before: &State, after: &State) -> bool
         && other_rows(after) <= other_rows(before)
 }
 
-/// The number of rows that a delta puts, without the records of decisions.
+/// The number of rows that a delta puts, without those of the decision log.
 fn puts(delta: Option<&Bytes>) -> u64 {
     let Some(Ok(delta)) = delta.map(|bytes| Delta::decode(bytes)) else { return 0 };
     delta.edits().filter(|edit| matches!(edit, Ok(Edit::Put { table, .. }) if !table.is_decision_table())).count()
@@ -127,15 +129,15 @@ fn used(state: &State, protocol: &dyn Protocol) -> u64 {
     bytes_used(state, protocol.id(), protocol.tables())
 }
 
-/// The same for a disk that is full: nothing grows; and while it is strict, what does not make the state smaller may not
-/// put anything either.
+/// Whether a change is admitted although disks are full. Rows may be rewritten, but the state must not grow. If the
+/// shortage is [strict](LowSpace::is_strict), a change that `puts` rows must shrink the state.
 pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts: bool) -> bool {
     let grown = after.bytes().saturating_sub(before.bytes());
     let rewritten = grown == 0 || (grown <= HEADER_BYTES && rows(after) <= rows(before));
     if scarce.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
 }
 
-/// What the numbers of one row take at most, beside its value.
+/// The most bytes that the revisions and counters of one row take.
 const HEADER_BYTES: u64 = 32;
 
 fn rows(state: &State) -> usize {

@@ -1,5 +1,26 @@
-//! Replies of the leader: each is sent after the commit of the entry that it depends on, or after a ReadIndex round. It may not
-//! know what was decided.
+//! The release of the leader's replies, and linearizable reads.
+//!
+//! # Problem
+//!
+//! A reply can be wrong in two ways. It may depend on an entry that is never committed. Or the leader may already be
+//! deposed, and miss the writes of its successor.
+//!
+//! # Rule
+//!
+//! A *verdict*, the outcome of a decision, waits for the commit of every entry that the decision saw. A majority must
+//! also confirm the leader after the decision. The commit of a newly proposed entry proves both. If there is no new
+//! entry, the leader starts a *barrier*: a ReadIndex round of Raft.
+//!
+//! A linearizable read needs only a barrier. The response carries the read index, and the client's member serves the
+//! read once it has applied that index.
+//!
+//! # Example
+//!
+//! 1. Entry 7 is committed, and entry 8 is in flight. A read arrives, and a compare-and-swap fails on the working
+//!    state.
+//! 2. Neither request has a delta, so they share one barrier.
+//! 3. A majority confirms the leader. The read gets index 7 at once.
+//! 4. The failed comparison saw entry 8, so its reply waits for that commit.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +37,8 @@ use crate::message::{Decline, LeaderResponse, Remaining};
 
 /// The replies that wait for the next entry or for a read barrier.
 ///
-/// Invariant: a verdict leaves only when the last entry it saw is committed and leadership was proven after it was
-/// reached: by the commit of an entry appended after it, or by a read barrier begun after it.
+/// Invariant: a verdict is sent only after the last entry that it saw is committed, and leadership is confirmed. The
+/// confirming entry or barrier must start after the decision.
 #[derive(Default)]
 pub(super) struct Replies {
     /// The verdicts since the last entry or barrier.
@@ -26,16 +47,17 @@ pub(super) struct Replies {
     questions: Vec<(Requester, BarrierRequest)>,
     barriers: BTreeMap<Tag, Barrier>,
     declined: Vec<Response>,
-    /// Replies to requests that end a lease whose rows are deleted in steps. They leave with the last step.
+    /// Replies to requests that end a lease whose rows are deleted in steps. They wait for the last step.
     going: BTreeMap<LeaseId, Vec<Verdict>>,
-    /// Requests that were refused since this was last asked.
+    /// The refusals since the last call of [`Replies::take_refused`].
     refused: RefusedHere,
-    /// This leader chose the first revision after a restore. Reads wait for the founding, which follows that entry.
+    /// Set when this leader chose the first revision after a restore. Reads then wait until the ensemble has its new
+    /// ID, which follows that entry.
     holds_reads: bool,
     times: EntryTimes,
 }
 
-/// Verdicts that made no entry of their own, and questions for the read point itself.
+/// The verdicts and requests that wait for one ReadIndex round. `seen` is the newest entry in flight at its start.
 struct Barrier {
     seen: Index,
     verdicts: Vec<Verdict>,
@@ -73,7 +95,7 @@ impl Replies {
         self.questions.push((requester, request));
     }
 
-    /// Gives a protocol's reply, once the lease `going` has lost all its rows if the decision left it some.
+    /// Queues a protocol's reply. If the request ends the lease `going` in steps, the reply waits for the last step.
     pub(super) fn reply(&mut self, request: &Request, reply: Bytes, going: Option<LeaseId>) {
         self.times.decided(request);
         let is_begun = going.is_some() || request.is_begun();
@@ -84,6 +106,7 @@ impl Replies {
         }
     }
 
+    /// Queues a refusal by the quota or a full disk. It depends on the working state, so it waits like a reply.
     pub(super) fn refuse(&mut self, request: &Request, refusal: Growth) {
         match refusal {
             Growth::OverQuota(_) => self.refused.over_quota += 1,
@@ -99,7 +122,7 @@ impl Replies {
         self.declined.push((requester, response));
     }
 
-    /// A lease has lost its last row: the replies that waited for that join the next entry.
+    /// Moves the replies that waited for the end of this lease to the next entry.
     pub(super) fn revoked(&mut self, lease: LeaseId) {
         self.verdicts.extend(self.going.remove(&lease).into_iter().flatten());
     }
@@ -107,8 +130,8 @@ impl Replies {
     /// Takes the responses that wait for the commit of the new entry at `index`.
     #[must_use]
     pub(super) fn for_entry(&mut self, index: Index, now: Now) -> Vec<Response> {
-        // Decisions that wait for a barrier leave with this entry, for its commit proves as much: else one of them could
-        // be declined, and asked again, when a later one of its stream is done.
+        // Verdicts that wait for a barrier move to this entry, whose commit confirms the leader too. Otherwise a
+        // request could be declined and retried after a later request of its stream has taken effect.
         let waiting = self.barriers.values_mut().flat_map(|barrier| barrier.verdicts.drain(..));
         let verdicts = waiting.chain(self.verdicts.drain(..));
         let told: Vec<Response> = verdicts.map(|verdict| verdict.resting_on(index)).collect();
@@ -132,7 +155,7 @@ impl Replies {
         true
     }
 
-    /// Takes the questions of this turn, but for those about leases of which the log knows less than would be answered.
+    /// Takes the requests for the next barrier. A lease request stays queued while the log lacks a change of its lease.
     fn answerable_requests(&mut self, owes: impl Fn(LeaseId) -> bool) -> Vec<(Requester, BarrierRequest)> {
         let mut questions = std::mem::take(&mut self.questions);
         let owed = |question| matches!(question, BarrierRequest::Lease(lease) if owes(lease));
@@ -140,7 +163,7 @@ impl Replies {
         questions
     }
 
-    /// Leadership was proven by a barrier begun as `tag`; reads may be served at `index`.
+    /// Completes the barrier `tag`, whose read index is `index`. Returns the responses that need no further commit.
     pub(super) fn proven(
         &mut self,
         pipeline: &mut Pipeline,
@@ -151,12 +174,12 @@ impl Replies {
     ) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
         let mut told = Vec::new();
-        // Leases are known as the newest decisions left them: what tells of them rests on the last entry.
+        // Lease deadlines reflect the newest decisions, so lease responses wait for the last entry in flight.
         let mut leases = Vec::new();
         for (asker, question) in barrier.questions {
             match question {
                 BarrierRequest::Read => told.push((asker, LeaderResponse::Barrier { index: index.0 })),
-                // Its owner was heard in the meantime, or it ran out, and the log does not know it yet.
+                // The lease was renewed or has expired meanwhile, and the log lacks that change.
                 BarrierRequest::Lease(lease) if owes(lease) => {
                     self.questions.push((asker, question));
                 }
@@ -170,8 +193,8 @@ impl Replies {
             Some(waiting) => waiting.extend(leases),
             None => told.extend(leases),
         }
-        // What the verdicts saw may still be in flight: then they leave with it. Else it is committed, and so at or
-        // before the read point: the member that asks must have applied that much.
+        // If the last entry that the verdicts saw is still in flight, they wait for its commit. Otherwise they are sent
+        // now. The requesting member must apply both that entry and the read index before it replies.
         let seen = barrier.seen.max(index);
         let verdicts = barrier.verdicts.into_iter().map(|verdict| verdict.resting_on(seen));
         match pipeline.responses_at(barrier.seen) {
@@ -181,8 +204,8 @@ impl Replies {
         told
     }
 
-    /// The barrier begun as `tag` will not be answered: the waiting members ask the next leader. Verdicts that changed
-    /// nothing are safe to reach anew.
+    /// Declines the requests of a failed barrier, so that their members retry with the next leader. That is safe for
+    /// requests that changed nothing. A partly applied request gets no response.
     pub(super) fn unproven(&mut self, tag: Tag) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
         let askers = barrier.questions.into_iter().map(|(asker, _)| asker);
@@ -191,17 +214,17 @@ impl Replies {
         askers.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))).collect()
     }
 
-    /// Refusals that rest on nothing but the request itself.
+    /// Takes the refusals that need neither a commit nor a barrier.
     pub(super) fn take_declined(&mut self) -> Vec<Response> {
         std::mem::take(&mut self.declined)
     }
 
-    /// How many requests were refused, since this was last asked.
+    /// Takes the counts of refusals since the last call.
     pub(super) fn take_refused(&mut self) -> RefusedHere {
         std::mem::take(&mut self.refused)
     }
 
-    /// Leadership is over. What was never proposed is declined; what is in flight is nobody's knowledge now.
+    /// Declines the waiting requests at the end of the leadership. A partly applied request gets no response.
     pub(super) fn resign(mut self) -> Vec<Response> {
         let decline = |asker| (asker, LeaderResponse::Declined(Decline::NotLeader));
         let mut told: Vec<Response> = Vec::new();

@@ -1,4 +1,4 @@
-//! Report of a leader's turns: the effects to carry out, and the counts. It may not know how a decision is reached.
+//! Report of a leader's turns: the effects to carry out, and the counts for metrics.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use state::State;
 use crate::member::common::job::Job;
 use crate::{ProtocolId, ProtocolWork};
 
-/// All of it since it was last taken.
+/// The effects and counts since the last report was taken.
 #[derive(Default)]
 pub(super) struct Report {
     /// Requests whose first step was decided.

@@ -28,7 +28,7 @@ impl Stats {
             *self.work.entry(protocol).or_default() += work;
         }
         for (&protocol, message) in &report.panics {
-            // A client that repeats its request does not fill the diary.
+            // A line is written only when the count has doubled, so a client's retries do not fill the diary.
             let count = self.work.get(&protocol).map_or(0, |work| work.panics);
             if count >= 2 * self.told_panics.get(&protocol).copied().unwrap_or(0) {
                 self.told_panics.insert(protocol, count);

@@ -1,4 +1,4 @@
-//! Verdict on one request: the protocol's reply, or a refusal by the quota or a full disk. It may not know how a decision is reached.
+//! Verdict on one request: the protocol's reply, or a refusal by the quota or a full disk.
 
 use bytes::Bytes;
 use raft::Index;
@@ -15,18 +15,18 @@ use crate::message::LeaderResponse;
 pub(super) struct Verdict {
     pub(super) asker: Requester,
     pub(super) decision: Decision,
-    /// A part of what it says is done by an earlier entry, so nobody may ask for it again.
+    /// Whether an earlier step of the request has changed the state. Such a request must not be retried.
     pub(super) is_begun: bool,
 }
 
 pub(super) enum Decision {
     /// The protocol's reply.
     Reply(Bytes),
-    /// Why it may not be.
+    /// The change was rolled back for lack of space.
     Refused(Growth),
 }
 
-/// What stands against a request that makes the state grow.
+/// The reason to refuse a request that makes the state grow.
 #[derive(Clone, Copy)]
 pub(super) enum Growth {
     OverQuota(OverQuota),
@@ -36,14 +36,14 @@ pub(super) enum Growth {
 /// How many requests were refused.
 #[derive(Clone, Copy, Default)]
 pub(super) struct RefusedHere {
-    /// The quota stood against them.
+    /// Refusals by the quota.
     pub(super) over_quota: u64,
-    /// A full disk did.
+    /// Refusals because of a full disk.
     pub(super) no_space: u64,
 }
 
 impl Verdict {
-    /// What is told once the last entry that the decision saw or made is known.
+    /// Builds the response. `index` is the last entry that the decision saw or made.
     pub(super) fn resting_on(self, index: Index) -> Response {
         let index = index.0;
         let is_unfinished = self.is_begun && matches!(self.decision, Decision::Refused(_));
@@ -60,7 +60,7 @@ impl Verdict {
     }
 }
 
-/// What stands against a change from one state to the other, if anything does.
+/// The reason to refuse the change from `before` to `after`, if there is one.
 pub(super) fn stands_against(
     context: &DecisionContext<'_>,
     protocol: &dyn Protocol,

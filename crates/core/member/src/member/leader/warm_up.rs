@@ -1,9 +1,10 @@
-//! From being elected to leading. A leader decides nothing before its working state holds its whole log, and after a restart
-//! that is all of the log behind the last snapshot, for nobody knows yet how much of it is committed.
+//! Warm-up: the time between a leader's election and its first decision.
 //!
-//! What a turn can apply is applied at once. A longer log is applied as it is committed, a bounded part in each turn, and so
-//! heartbeats go out all the while: were it applied in one turn, the others would elect another leader meanwhile, who would
-//! begin with the same. It may not know what requests ask for.
+//! A leader decides nothing before its working state holds its whole log. After a restart, the commit index is unknown,
+//! so all entries after the last snapshot may still be unapplied.
+//!
+//! A short log is applied at once. A longer log is applied as it commits, a bounded part in each turn, so that
+//! heartbeats continue. One long turn would cause another election, and the next leader would have the same problem.
 
 use raft::{Body, Entry};
 
@@ -16,32 +17,32 @@ use crate::member::consensus::Consensus;
 use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, Now};
 
-/// The most entries that a leader begins with. It holds a state for each one until its commit.
+/// The most unapplied entries with which a leader becomes active. It holds a state for each one until the commit.
 const TAIL_ENTRIES_MAX: u64 = 256;
 
-/// What waits while an elected member does not lead yet.
+/// The state of an elected member that is not yet active.
 #[derive(Default)]
 pub(super) struct WarmUp {
-    /// Since when it waits for its state, in nanoseconds; none if it does not.
+    /// The start of the warm-up in nanoseconds, or `None` outside a warm-up.
     since: Option<u64>,
-    /// Requests of other members. Were they declined, a later one of their stream could arrive once this member leads, and
-    /// overtake them.
+    /// Requests of other members. If they were declined, a later request of their stream could arrive after the warm-up
+    /// and overtake them.
     backlog: Backlog,
 }
 
 impl WarmUp {
-    /// Another term has begun: whoever asked is to ask its leader.
+    /// Aborts the warm-up after a loss of leadership, and declines the waiting requests.
     pub(super) fn end(&mut self) -> Vec<Response> {
         let WarmUp { backlog, .. } = std::mem::take(self);
         backlog.into_requesters().map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))).collect()
     }
 
-    /// Whether it is elected for this term, and waits for its state to lead.
+    /// Whether this member is warming up as the leader of `term`.
     pub(super) fn will_lead(&self, consensus: &Consensus, term: u64) -> bool {
         self.since.is_some() && consensus.soft_state().term.0 == term
     }
 
-    /// Takes a request that is decided once this member leads.
+    /// Queues a request until the warm-up ends.
     pub(super) fn keep_for_later(&mut self, environment: &Environment, request: Request) {
         self.backlog.push(request, environment.request_timeout());
     }
@@ -70,7 +71,7 @@ impl WarmUp {
     }
 }
 
-/// What of the log is not applied, and how much that is, if it is in memory and no more than a turn may apply.
+/// The unapplied entries and their bytes, if they are in memory and one turn can apply them.
 pub(super) fn short_tail(
     environment: &Environment,
     consensus: &Consensus,

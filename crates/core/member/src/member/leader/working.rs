@@ -1,4 +1,7 @@
 //! The leader's working state, and the deltas that its next log entry will hold.
+//!
+//! The working state includes uncommitted changes: [the room's head](super) explains why. A rollback needs no undo log.
+//! It returns to an earlier copy of the state, and applies the accepted deltas again.
 
 use bytes::Bytes;
 use state::{Formats, State};
@@ -14,7 +17,7 @@ pub(super) struct WorkingState {
     /// The changes since the last entry was proposed.
     deltas: Vec<Bytes>,
     bytes: usize,
-    /// Nothing more is to be decided before the deltas become an entry.
+    /// Whether the next entry admits no further decision.
     is_closed: bool,
     /// Bytes of each protocol in `deltas`.
     uncommitted: Tally,
@@ -56,14 +59,14 @@ impl WorkingState {
         self.deltas.len()
     }
 
-    /// Whether another decision may go into the entry in the making.
+    /// Whether another decision fits into the next entry.
     pub(super) fn takes_more(&self, limits: &Limits) -> bool {
         !self.is_closed && self.bytes < limits.entry_bytes
     }
 
-    /// Writes down that newer formats are in use from here on.
+    /// Switches the state to `formats`, and adds a delta that records the switch.
     pub(super) fn mark_formats(&mut self, formats: Formats, unix_milliseconds: u64) {
-        // Asked again every turn, so that the mark is only put off.
+        // Every turn calls this again, so a closed entry only delays the switch.
         if self.state.formats() == formats || self.is_closed {
             return;
         }
@@ -90,7 +93,7 @@ impl WorkingState {
         self.is_closed = true;
     }
 
-    /// Lets rollbacks go back to the working state as it is now.
+    /// Sets the savepoint to the current working state.
     pub(super) fn save(&mut self) {
         self.savepoint = Some((self.state.clone(), self.deltas.len()));
     }
@@ -99,16 +102,17 @@ impl WorkingState {
         self.savepoint = None;
     }
 
-    /// Takes back what was prepared last: the working state is the last entry's again, with what this turn decided before.
+    /// Rolls back the last transaction: returns to the savepoint or to `last_entry`, and applies the later deltas
+    /// again.
     pub(super) fn undo(&mut self, last_entry: &State) {
         let (state, has) = self.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
         let undone = std::mem::replace(&mut self.state, state.clone());
-        // No delta enables a table, so the earlier state may not know of it.
+        // No delta enables a table, so tables may still be disabled in the earlier state.
         self.state.enable_tables(|table| undone.may_write(table));
         for earlier in &self.deltas[has..] {
-            self.state.apply(earlier).expect("what this turn decided applies to what it was decided on");
+            self.state.apply(earlier).expect("a delta applies to the state on which it was decided");
         }
-        // The next rollback in this turn does not repeat these.
+        // The savepoint spares the next rollback from applying these deltas again.
         self.save();
     }
 

@@ -1,13 +1,15 @@
-//! Lease time across leaders: every member counts how long ago the log last spoke of a lease. It may not know what a lease holds.
+//! Lease time across leaders: every member measures a lease's *age*, the time since its last grant or checkpoint.
 //!
-//! A lease is *tracked* if its next renewal must pass the log: it has a checkpoint, or its protocol renews only by grants. A new leader
-//! takes the age off a tracked lease. Any other lease gets its full TTL, and soon a checkpoint (see `checkpoints`).
+//! A lease is *tracked* if its next renewal must be logged: it has a checkpoint, or its protocol renews only by grants.
+//! A new leader subtracts the age from a tracked lease's time. Any other lease gets its full TTL, and soon a
+//! [checkpoint](super::checkpoints).
 //!
-//! Invariant: **an age never exceeds the time since the leader wrote the entry.** It counts from the moment at which this member
-//! applied the entry or loaded its state, and only while a leader runs.
+//! Invariant: **an age never exceeds the time since the leader wrote the entry.** It counts from the moment at which
+//! this member applied the entry or loaded its state, and only while a leader runs.
 //!
-//! A holder needs time to find a new leader, so each lease has a *grace*. Its *budget* is its remaining time plus its unused grace. Only
-//! a renewal refills the budget, so no number of leaders keeps a silent lease alive.
+//! A holder needs time to find a new leader, so each lease has a *grace* period. A lease's *budget* is its remaining
+//! time plus its unused grace. Only a renewal refills the budget, so repeated elections cannot keep an abandoned lease
+//! alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,19 +35,19 @@ pub(super) struct Inheritance {
 
 /// The ages of the tracked leases in the committed state. Times are nanoseconds of the clock `led`.
 pub(in crate::member) struct LeaseAges {
-    /// By owner.
+    /// The kind of renewal, indexed by the ID of the protocol that owns the lease.
     renewals: [LeaseRenewal; 256],
-    /// For how long this member has seen leaders run.
+    /// The total time for which this member has observed a running leader.
     led: u64,
-    /// The term and the time awake of the last sign of a leader.
+    /// The term and the awake clock's time at which a leader was last observed.
     seen: Option<(Term, u64)>,
-    /// When the state was loaded. It counts for the tracked leases that `written` lacks.
+    /// When the state was loaded. Tracked leases that are not in `written` age from this time.
     loaded: u64,
     /// When the last grant or checkpoint of a tracked lease was applied.
     written: BTreeMap<LeaseId, u64>,
     /// When this member last began to lead.
     elected: u64,
-    /// The leases in the entries that were not applied then. They have no age.
+    /// The leases in the entries that were unapplied at `elected`. They have no age.
     unapplied: BTreeSet<LeaseId>,
 }
 
@@ -58,19 +60,19 @@ impl LeaseAges {
         LeaseAges { renewals, led: 0, seen: None, loaded: 0, written, elected: 0, unapplied }
     }
 
-    /// The leader of this term runs. Of the time since its last sign, at most `timeout` nanoseconds count.
+    /// Advances `led` by the time since this term's leader was last observed, but by at most `timeout` nanoseconds.
     fn leader_runs(&mut self, term: Term, awake: u64, timeout: u64) {
         if let Some((_, last)) = self.seen.replace((term, awake)).filter(|(before, _)| *before == term) {
             self.led += awake.saturating_sub(last).min(timeout);
         }
     }
 
-    /// A reading of `led` that is not before the present. The next sign of the leader can add the time since its last one.
+    /// The current value of `led`, including the time that the next observation of the leader may add for the past.
     fn present(&self, awake: u64, timeout: u64) -> u64 {
         self.led + self.seen.map_or(0, |(_, last)| awake.saturating_sub(last).min(timeout))
     }
 
-    /// An entry that changes leases was applied, and gave this state.
+    /// Resets the ages of the leases that an applied entry changes. `state` is the state after the entry.
     pub(in crate::member) fn applied(&mut self, batch: &Batch, state: &State, awake: u64, timeout: u64) {
         if state.lease_count() == 0 {
             return self.written.clear();
@@ -84,27 +86,27 @@ impl LeaseAges {
         }
     }
 
-    /// A snapshot replaced the state. It may hold any renewal up to now.
+    /// Resets all ages, because a snapshot has replaced the state and may hold a recent renewal of any lease.
     pub(in crate::member) fn state_replaced(&mut self) {
         self.written.clear();
         self.loaded = self.led;
         self.seen = None;
     }
 
-    /// This member begins to lead, with these entries behind its committed state.
+    /// Records the start of this member's leadership. `tail` holds its unapplied entries.
     pub(in crate::member) fn begin_to_lead<'a>(&mut self, tail: impl Iterator<Item = &'a Batch>) {
         self.elected = self.led;
         self.unapplied = tail.flat_map(leases_in).collect();
     }
 
-    /// Whether the log learns of the lease's next renewal.
+    /// Whether the lease's next renewal must be logged.
     pub(super) fn is_tracked(&self, lease: &Lease) -> bool {
         lease.remaining_milliseconds < lease.ttl_milliseconds
             || self.renewals[usize::from(lease.owner)] == LeaseRenewal::Logged
     }
 
-    /// Whether renewals are acknowledged before the log has them. Such a lease has no age, because a stalled log hides its renewals.
-    /// Only checkpoints use up its budget.
+    /// Whether renewals are acknowledged before the log has them. Such a lease has no age, because a stalled log hides
+    /// its renewals. Only checkpoints use up its budget.
     pub(super) fn is_unconfirmed(&self, lease: &Lease) -> bool {
         self.renewals[usize::from(lease.owner)] == LeaseRenewal::Unconfirmed
     }
@@ -114,7 +116,7 @@ impl LeaseAges {
         lease.ttl_milliseconds.min(match self.renewals[usize::from(lease.owner)] {
             LeaseRenewal::Logged => LOGGED_GRACE_MILLISECONDS,
             LeaseRenewal::Confirmed => CONFIRMED_GRACE_MILLISECONDS,
-            // A lost touch that came in time has promised one more TTL.
+            // A keepalive that the old leader never logged may have promised the client one more TTL.
             LeaseRenewal::Unconfirmed => u64::MAX,
         })
     }
@@ -125,8 +127,8 @@ impl LeaseAges {
         remaining.saturating_add(remaining.min(self.grace(lease)))
     }
 
-    /// The checkpoint that states this budget: the inverse of [`LeaseAges::logged_budget`]. It is never below the promised time,
-    /// which an older release takes it for.
+    /// The remaining time to log for this budget: the inverse of [`LeaseAges::logged_budget`]. An older release reads
+    /// the value as the promised time, so it is never below that time.
     pub(super) fn checkpoint_for(&self, lease: &Lease, budget: u64) -> u64 {
         budget.saturating_sub(self.grace(lease)).max(budget.div_ceil(2))
     }
@@ -142,7 +144,7 @@ impl LeaseAges {
         Inheritance { left, grace: budget - left }
     }
 
-    /// The leader runs, so the leases grow older.
+    /// Ages the leases. Called in each turn of the leader, and on a follower for each Raft message from the leader.
     pub(in crate::member) fn count_lease_time(&mut self, environment: &Environment, term: Term) {
         self.leader_runs(term, environment.clock.awake(), environment.options.pacing().election_max);
     }

@@ -1,11 +1,13 @@
-//! Lease checkpoints: the remaining time of silent leases goes into the log. It may not know what a lease holds.
+//! Lease checkpoints: the leader logs the remaining time of leases that are not renewed.
 //!
-//! From its first checkpoint on, every member counts the time of a lease (see `ages`). A long lease gets it after a minute of
-//! silence. A short one gets it only from a new leader, so its keep-alives cost nothing under a stable one. Later checkpoints are for
-//! members that restart, and so lose their count.
+//! From a lease's first checkpoint on, every member measures its [age](super::ages). A long lease gets that checkpoint
+//! after a minute without renewal. A short lease gets it only from a new leader, so its keepalives cost no entry under
+//! a stable leader. Later checkpoints serve members that restart, and so lose the ages. A *round* is one scan of all
+//! leases for due checkpoints.
 //!
-//! Invariant: **a new leader never gives less than the last answer promised.** When the owner is heard again, the log takes the
-//! checkpoint back before the answer leaves. During a hand-over the log takes nothing, so the answer waits.
+//! Invariant: **a new leader never gives less time than the last response promised.** A renewal resets the checkpoint
+//! in the log before its response is sent. During a leadership transfer the log accepts no entry, so the response
+//! waits.
 
 use std::collections::BTreeSet;
 
@@ -18,71 +20,71 @@ use crate::clock::MILLISECOND;
 
 /// The pause before a leader's first round and between rounds, in nanoseconds of the awake clock.
 const PAUSE: u64 = 1_000 * MILLISECOND;
-/// Each lease makes the next pause longer: on average, rounds read at most 25,000 leases a second.
+/// The nanoseconds that each lease adds to the pause. On average, rounds read at most 25,000 leases a second.
 const PAUSE_PER_LEASE: u64 = 40_000;
-/// The same for each checkpoint: rounds write at most 5,000 a second.
+/// The nanoseconds that each checkpoint adds to the pause. Rounds write at most 5,000 checkpoints a second.
 const PAUSE_PER_CHECKPOINT: u64 = 200_000;
 
 /// A lease with this TTL or more is long. Its first checkpoint is due after half of this time.
 const LONG_MILLISECONDS: u64 = 120_000;
 /// Later checkpoints follow after a tenth of the TTL, within these bounds.
 const STEP_MILLISECONDS: (u64, u64) = (15_000, 300_000);
-/// The step of a round that refreshes.
+/// A refreshing round writes a checkpoint if the logged time is out of date by this much.
 const REFRESH_STEP_MILLISECONDS: u64 = 500;
 
-/// Leases looked at in one turn, so that a round delays no heartbeat.
+/// The most leases that one turn checks, so that a round delays no heartbeat.
 const LEASES_PER_TURN: usize = 256;
 
-/// The leader's rounds.
+/// The leader's schedule of checkpoints.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Checkpoints {
-    /// When the next round begins.
+    /// The start of the next round, in nanoseconds of the awake clock.
     next_round: u64,
-    /// The next round refreshes.
+    /// The value of [`Round::refreshes`] for the next round.
     wants_refresh: bool,
     round: Option<Round>,
-    /// Leases whose owners were heard while the log says that less than their full time is left.
+    /// Renewed leases whose checkpoints must still be reset to the full TTL.
     restored: BTreeSet<LeaseId>,
 }
 
 /// A round that is under way.
 #[derive(Clone, Copy, Debug)]
 struct Round {
-    /// It goes on behind this lease.
+    /// The round continues after this lease.
     cursor: Option<LeaseId>,
-    /// It writes all tracked and inherited leases, for members that may not have counted their time.
+    /// Whether the round checkpoints all tracked and inherited leases, for members that may lack their ages.
     refreshes: bool,
 }
 
 impl Checkpoints {
-    /// The rounds of a new leader.
+    /// The schedule of a new leader, whose first round refreshes.
     pub(in crate::member) fn new(awake: u64) -> Checkpoints {
         Checkpoints { next_round: awake.saturating_add(PAUSE), wants_refresh: true, ..Checkpoints::default() }
     }
 
-    /// A member may have lost its count of the leases' time.
+    /// Makes the next round refresh the checkpoints, because a member may have lost its lease ages.
     pub(in crate::member) fn refresh(&mut self) {
         self.wants_refresh = true;
     }
 
-    /// The owner of a lease was heard.
+    /// Records a renewal. If the lease has a checkpoint, [`Checkpoints::restore`] must reset it.
     pub(in crate::member) fn heard(&mut self, state: &State, lease: LeaseId) {
         if state.lease(lease).is_some_and(|lease| lease.remaining_milliseconds < lease.ttl_milliseconds) {
             self.restored.insert(lease);
         }
     }
 
-    /// Whether the log says of a lease that less is left than its owner would be told.
+    /// Whether the lease was renewed, and its checkpoint is not yet reset.
     pub(in crate::member) fn owes(&self, lease: LeaseId) -> bool {
         self.restored.contains(&lease)
     }
 
-    /// Whether the log is to learn something now, or may be.
+    /// Whether a round or a reset has work for this turn.
     pub(in crate::member) fn is_due(&self, awake: u64) -> bool {
         self.round.is_some() || awake >= self.next_round || !self.restored.is_empty()
     }
 
-    /// What the log is to learn of owners who are silent: a delta on `working`, already applied to it.
+    /// Writes the due checkpoints to `working`, and returns their delta.
     pub(in crate::member) fn write(
         &mut self,
         working: &mut State,
@@ -95,7 +97,7 @@ impl Checkpoints {
         learn(working, due, unix_milliseconds)
     }
 
-    /// The same of owners who were heard again: all of their time is left.
+    /// Resets the checkpoints of renewed leases to the full TTL in `working`, and returns the delta.
     pub(in crate::member) fn restore(&mut self, working: &mut State, unix_milliseconds: u64) -> Option<Bytes> {
         let restored = std::mem::take(&mut self.restored).into_iter();
         let full = restored.filter_map(|id| Some((id, working.lease(id)?.ttl_milliseconds)));
@@ -117,7 +119,7 @@ impl Checkpoints {
             let grace = deadlines.inherited_grace(id);
             let Some(step) = round.step(lease, ages, grace.is_some()) else { continue };
             let Some(left) = deadlines.remaining(id, awake).filter(|left| left.ttl_milliseconds > 0) else { continue };
-            // The remaining time is rounded down.
+            // Add one millisecond, because the remaining time was rounded down.
             let budget = (left.ttl_milliseconds + 1).saturating_add(grace.unwrap_or_else(|| ages.grace(lease)));
             if budget.saturating_add(step) <= ages.logged_budget(lease) {
                 self.next_round += PAUSE_PER_CHECKPOINT;
@@ -129,11 +131,11 @@ impl Checkpoints {
 }
 
 impl Round {
-    /// The milliseconds by which the log must be behind for a checkpoint. `None`: the lease gets none.
+    /// The milliseconds by which the logged time must be out of date for a new checkpoint. `None`: the lease gets none.
     fn step(self, lease: &Lease, ages: &LeaseAges, is_inherited: bool) -> Option<u64> {
         match (is_inherited || ages.is_tracked(lease), self.refreshes) {
             (true, true) => Some(REFRESH_STEP_MILLISECONDS),
-            // No member counts its time between two checkpoints.
+            // An unconfirmed lease does not age between checkpoints, so it needs them more often.
             (true, false) if ages.is_unconfirmed(lease) => {
                 Some((lease.ttl_milliseconds / 10).clamp(REFRESH_STEP_MILLISECONDS, STEP_MILLISECONDS.1))
             }
@@ -143,7 +145,7 @@ impl Round {
     }
 }
 
-/// Writes down how many milliseconds are left of each lease.
+/// Writes each lease's remaining milliseconds to `working`, and returns the delta.
 fn learn(working: &mut State, due: Vec<(LeaseId, u64)>, unix_milliseconds: u64) -> Option<Bytes> {
     if due.is_empty() {
         return None;
@@ -185,7 +187,7 @@ mod tests {
             Bench { state, deadlines, checkpoints: Checkpoints::new(0) }
         }
 
-        /// Lets time come to `second`; what is left of a lease after it, for a leader to come.
+        /// Writes all checkpoints that are due at `second`.
         fn at(&mut self, second: u64) {
             while self.checkpoints.is_due(second * SECOND) {
                 let awake = second * SECOND;
@@ -200,12 +202,12 @@ mod tests {
     }
 
     #[test]
-    fn the_log_learns_what_is_left_of_a_long_lease_whose_owner_is_silent() {
+    fn a_long_lease_without_renewals_gets_checkpoints() {
         let mut bench = Bench::with([(1, 600), (2, 60)]);
         bench.at(50);
         assert_eq!((bench.left(1), bench.left(2)), (600, 60), "a minute has not passed");
         bench.at(300);
-        assert_eq!((bench.left(1), bench.left(2)), (300, 60), "short leases are not written down");
+        assert_eq!((bench.left(1), bench.left(2)), (300, 60), "short leases get no checkpoint");
         bench.at(330);
         assert_eq!(bench.left(1), 300, "not every small step is worth an entry");
         bench.at(400);
@@ -217,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_who_is_heard_again_has_his_full_time_in_the_log() {
+    fn a_renewal_resets_the_checkpoint_to_the_full_ttl() {
         let mut bench = Bench::with([(1, 600)]);
         bench.at(400);
         assert_eq!(bench.left(1), 200);
@@ -227,7 +229,7 @@ mod tests {
         bench.at(401);
         assert!(bench.left(1) == 600 && !bench.checkpoints.owes(LeaseId(1)));
         bench.checkpoints.heard(&bench.state, LeaseId(1));
-        assert!(!bench.checkpoints.is_due(401 * SECOND), "there is nothing to take back");
+        assert!(!bench.checkpoints.is_due(401 * SECOND), "there is no checkpoint to reset");
     }
 
     #[test]

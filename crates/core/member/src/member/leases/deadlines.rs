@@ -1,9 +1,8 @@
-//! Lease expiry: the leader's deadlines, and their renewal. It may not know what a lease holds.
+//! Lease expiry: the leader's deadlines, and their renewal.
 //!
-//! Keeping a lease alive is one write into a map: no log entry, no scan. The queue of deadlines is lazy: a lease
-//! that comes up and was heard since is queued again at its true deadline. So a lease is looked at once in the
-//! time that it was granted for, however often it is heard and however many there are. Whatever goes over many leases does
-//! so a bounded part at a time, so that a million of them delay no heartbeat.
+//! A keepalive is one write into a map: no log entry, and no scan. The queue of deadlines is lazy: a renewed lease
+//! moves to its true deadline only when it reaches the front. So a lease is checked about once per TTL, however often
+//! it is renewed. Each turn handles a bounded number of leases, so that a million of them delay no heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,27 +12,27 @@ use super::ages::{Inheritance, LeaseAges};
 use crate::clock::MILLISECOND;
 use crate::message::Remaining;
 
-/// Deadlines in nanoseconds of the awake clock, so that a member that stood still expires nobody.
+/// Deadlines in nanoseconds of the awake clock, so that a pause of this process expires no lease.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Deadlines {
     leases: BTreeMap<LeaseId, Deadline>,
-    /// Every lease once, in order of the slots of time in which they may run out: the slot that its deadline names.
+    /// Every lease once, ordered by the time [slot](SLOT) of its next check.
     queue: BTreeSet<(u64, LeaseId)>,
-    /// The leases from earlier leaders that this one has not heard, each with its unused grace in milliseconds.
+    /// The leases from earlier leaders that this one has not renewed, each with its unused grace in milliseconds.
     inherited: BTreeMap<LeaseId, u64>,
-    /// How many leases were looked at so far to see whether they ran out.
+    /// The number of expiry checks so far.
     looks: u64,
-    /// A new leader does not know all leases yet.
+    /// Present until a new leader has taken over all leases.
     filling: Option<Filling>,
     /// When the leader was elected.
     elected: u64,
 }
 
-/// How far a new leader is with taking over the leases, in order of their ids.
+/// A new leader's progress in taking over the leases, in the order of their IDs.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
     after: Option<LeaseId>,
-    /// Since when their time counts.
+    /// The time from which the inherited leases run.
     since: u64,
 }
 
@@ -58,14 +57,13 @@ impl Deadline {
     }
 }
 
-/// How many leases are taken over, or looked at to see whether they ran out, in one turn at most.
+/// The most leases that one turn takes over, or checks for expiry.
 const LOOKS: usize = 4096;
-/// Leases expire within one slot after their deadline, never before it.
+/// The queue's resolution in nanoseconds. Leases expire within one slot after their deadline, never before it.
 const SLOT: u64 = 32 * MILLISECOND;
 
 impl Deadlines {
-    /// A new leader gives every lease the time of [`LeaseAges::inherit`].
-    /// It takes them over by and by, with [`Deadlines::fill`].
+    /// Starts without deadlines. [`Deadlines::fill`] then gives each lease the time of [`LeaseAges::inherit`].
     pub(in crate::member) fn of_new_leader(awake: u64) -> Deadlines {
         Deadlines { filling: Some(Filling { after: None, since: awake }), elected: awake, ..Deadlines::default() }
     }
@@ -75,7 +73,7 @@ impl Deadlines {
         awake.saturating_sub(self.elected) / MILLISECOND
     }
 
-    /// Gives a lease that was taken out and put back the flag that [`Deadlines::take_due`] returned.
+    /// Restores the flag that [`Deadlines::take_due`] returned, after the lease was queued again.
     pub(in crate::member) fn restore_renewed(&mut self, lease: LeaseId, is_renewed: bool) {
         if is_renewed && let Some(deadline) = self.leases.get_mut(&lease) {
             deadline.slot_and_flag |= RENEWED;
@@ -98,7 +96,7 @@ impl Deadlines {
         self.filling = last.map(|id| Filling { after: Some(id), ..filling });
     }
 
-    /// Takes over a lease before its turn, if it waits for that.
+    /// Takes over one lease at once, if [`Deadlines::fill`] has not reached it yet.
     pub(in crate::member) fn fill_one(&mut self, state: &State, ages: &LeaseAges, id: LeaseId) {
         let Some(filling) = self.filling else { return };
         if let Some(lease) = state.lease(id) {
@@ -116,19 +114,19 @@ impl Deadlines {
         self.inherited.insert(id, grace);
     }
 
-    /// A lease was granted just now.
+    /// Starts the TTL of a lease that was just granted.
     pub(in crate::member) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
         let time_to_live = ttl_milliseconds.saturating_mul(MILLISECOND);
         self.inherited.remove(&lease);
-        // Granted anew, perhaps with another time: whatever was queued for it before no longer counts.
+        // A repeated grant replaces the earlier deadline and TTL.
         self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
         if ttl_milliseconds == 0 {
-            // Its protocol ends it in steps. The next one is due in the next turn.
+            // The protocol ends this lease in steps. The next step is due in the next turn.
             self.queue_at(lease, awake / SLOT);
         }
     }
 
-    /// The end of a lease failed. It is tried again after the lease's time, but at least `least_milliseconds`.
+    /// Schedules the retry of a failed expiry after the lease's TTL, but not before `least_milliseconds`.
     pub(in crate::member) fn postpone(
         &mut self,
         lease: LeaseId,
@@ -140,24 +138,25 @@ impl Deadlines {
         self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake.saturating_add(pause));
     }
 
-    /// Whether the time of this lease is counted.
+    /// Whether this lease has a deadline.
     pub(in crate::member) fn knows(&self, lease: LeaseId) -> bool {
         self.leases.contains_key(&lease)
     }
 
-    /// A lease that was taken out as expired is not ended yet: it is due still, unless its owner is heard meanwhile.
+    /// Puts back an expired lease that this turn could not end. It stays due unless it is renewed meanwhile.
     pub(in crate::member) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
         self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), deadline);
         self.queue_at(lease, awake / SLOT);
     }
 
-    /// The same for a lease that the next turn cannot end either. It is due in the next slot.
+    /// Like [`Deadlines::ran_out`], but the lease is due only in the next slot, because the next turn cannot end it
+    /// either.
     pub(in crate::member) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
         self.ran_out(lease, ttl_milliseconds, deadline, awake);
         self.queue_at(lease, awake / SLOT + 1);
     }
 
-    /// Its owner was heard: its time begins anew. False if there is no such lease.
+    /// Restarts a lease's TTL. Returns false if there is no such lease.
     pub(in crate::member) fn renew(&mut self, lease: LeaseId, awake: u64) -> bool {
         let Some(deadline) = self.leases.get_mut(&lease) else { return false };
         deadline.at = awake.saturating_add(deadline.time_to_live);
@@ -166,7 +165,7 @@ impl Deadlines {
         true
     }
 
-    /// What is left of a lease.
+    /// The remaining and the granted time of a lease.
     pub(in crate::member) fn remaining(&self, lease: LeaseId, awake: u64) -> Option<Remaining> {
         self.leases.get(&lease).map(|deadline| Remaining {
             ttl_milliseconds: deadline.at.saturating_sub(awake) / MILLISECOND,
@@ -174,19 +173,20 @@ impl Deadlines {
         })
     }
 
-    /// The unused grace of a lease from an earlier leader, in milliseconds. `None` once this leader has heard or granted it.
+    /// The unused grace of an inherited lease, in milliseconds. `None` once this leader has renewed or granted it.
     pub(super) fn inherited_grace(&self, lease: LeaseId) -> Option<u64> {
         self.inherited.get(&lease).copied()
     }
 
-    /// Takes out up to `most` leases whose time has run out, each with whether this leader ever renewed it, and its deadline.
+    /// Removes up to `most` expired leases. Returns each one's ID, whether this leader ever renewed it, and its
+    /// deadline.
     pub(in crate::member) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool, u64)> {
         let mut expired = Vec::new();
         for _ in 0..LOOKS {
             if expired.len() >= most || !self.is_due(awake) {
                 break;
             }
-            let &(_, lease) = self.queue.first().expect("one is due");
+            let &(_, lease) = self.queue.first().expect("a lease is due");
             self.looks += 1;
             if self.leases[&lease].at > awake {
                 self.queue(lease);
@@ -199,7 +199,8 @@ impl Deadlines {
         expired
     }
 
-    /// Leases whose time has run out, also [deferred](Deadlines::defer) ones, as [`Deadlines::take_due`] gives them. They stay.
+    /// Lists expired leases like [`Deadlines::take_due`], but removes none. Includes [deferred](Deadlines::defer)
+    /// leases.
     pub(in crate::member) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool, u64)> {
         let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(LOOKS);
         near.filter_map(move |&(_, lease)| {
@@ -218,7 +219,7 @@ impl Deadlines {
         self.queue.first().is_some_and(|(slot, _)| slot.saturating_mul(SLOT) <= awake)
     }
 
-    /// The lease is gone.
+    /// Removes the deadline of a lease.
     pub(in crate::member) fn forget(&mut self, lease: LeaseId) {
         if let Some(deadline) = self.leases.remove(&lease) {
             self.queue.remove(&(deadline.slot(), lease));
@@ -232,7 +233,7 @@ impl Deadlines {
         self.queue(lease);
     }
 
-    /// Puts a lease where its deadline belongs by now.
+    /// Moves a lease to the slot of its current deadline.
     fn queue(&mut self, lease: LeaseId) {
         self.queue_at(lease, self.leases[&lease].at.div_ceil(SLOT));
     }
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn an_expired_lease_tells_whether_this_leader_renewed_it() {
+    fn an_expiry_reports_whether_this_leader_renewed_the_lease() {
         let mut deadlines = Deadlines::of_new_leader(SECOND);
         deadlines.granted(LeaseId(1), 1000, SECOND);
         deadlines.granted(LeaseId(2), 1000, SECOND);
@@ -317,7 +318,7 @@ mod tests {
         let mut deadlines = Deadlines::of_new_leader(SECOND);
         let ages = LeaseAges::new(&crate::Protocols::new(Vec::new()));
         assert!(!deadlines.renew(LeaseId(leases), SECOND));
-        // One that is heard before its turn is taken over at once, and once.
+        // A lease that is renewed before `fill` reaches it is taken over immediately, and only once.
         deadlines.fill_one(&state, &ages, LeaseId(leases));
         assert!(deadlines.renew(LeaseId(leases), SECOND));
         let mut turns = 0;
@@ -327,7 +328,7 @@ mod tests {
             assert!(deadlines.leases.len() <= turns * LOOKS + 1);
         }
         assert_eq!((turns, deadlines.leases.len() as i64), (5, leases));
-        // All are due in the same slot, and all were heard: they are looked at in turns, and none expires.
+        // All leases are due in the same slot, and all are renewed. The checks take several turns, and none expires.
         for id in 1..=leases {
             deadlines.renew(LeaseId(id), 3 * SECOND / 2);
         }
@@ -338,15 +339,15 @@ mod tests {
         assert!(!deadlines.is_due(2 * SECOND + SLOT));
     }
 
-    /// However many leases there are and however often they are heard, each is looked at once in its time, when it may have
-    /// run out; and one that runs out among them costs the looks at those that are due with it.
+    /// Each lease is checked about once per TTL, however often it is renewed. Finding one expired lease costs only the
+    /// checks of the leases that are due with it.
     #[test]
-    fn keepalives_of_many_leases_are_not_followed_by_looks_at_all_of_them() {
+    fn keepalives_cause_no_scan_of_all_leases() {
         const LEASES: i64 = 100_000;
         const HEARD_IN_A_SECOND: i64 = LEASES / 20;
         let mut deadlines = Deadlines::default();
         for id in 1..=LEASES {
-            // Granted within twenty seconds, for sixty.
+            // The grants are spread over 20 s, each with a TTL of 60 s.
             deadlines.granted(LeaseId(id), 60_000, (id / HEARD_IN_A_SECOND).cast_unsigned() * SECOND);
         }
         let mut expired = Vec::new();
@@ -354,7 +355,7 @@ mod tests {
         for second in 20..200u64 {
             let first = (second.cast_signed() % 20) * HEARD_IN_A_SECOND + 1;
             for id in first..first + HEARD_IN_A_SECOND {
-                // One of them is silent from here on.
+                // Lease 77 is never renewed.
                 assert!(id == 77 || deadlines.renew(LeaseId(id), second * SECOND));
             }
             for look in 0..25 {
@@ -365,11 +366,11 @@ mod tests {
         assert_eq!(expired, [LeaseId(77)]);
         let times = 200 / 60;
         assert!(deadlines.looks <= times * LEASES.cast_unsigned(), "{} looks in {slots} turns", deadlines.looks);
-        assert!(deadlines.looks >= LEASES.cast_unsigned(), "each was looked at");
+        assert!(deadlines.looks >= LEASES.cast_unsigned(), "each lease was checked");
     }
 
     #[test]
-    fn a_lease_granted_anew_with_another_time_lives_for_that() {
+    fn a_repeated_grant_replaces_the_ttl() {
         let mut deadlines = Deadlines::default();
         deadlines.granted(LeaseId(7), 1000, 0);
         deadlines.granted(LeaseId(7), 3000, 0);

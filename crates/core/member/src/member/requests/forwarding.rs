@@ -1,5 +1,27 @@
-//! Request forwarding: the requests of a member's own clients, from their submission to the leader's response. The leader asks
-//! itself the same way it is asked by others. It may not know how a question is decided.
+//! Request forwarding: the requests of a member's own clients, from their submission to their answer.
+//!
+//! # Problem
+//!
+//! Only the leader decides requests, and it can fail before it responds. A blind retry could apply a write twice, or
+//! reorder the writes of a client. A response can also arrive before this member has applied the write.
+//!
+//! # Rule
+//!
+//! - A write is sent again only if its receiver declined it with `NotLeader`. Without a response, it fails as
+//!   [`Failure::Unknown`]. Lease requests and *barriers*, which fetch the read index, are safe to repeat.
+//! - A *stream* is a connection's sequence of requests that must keep their order. A lost request *breaks* its stream:
+//!   all later requests of the stream fail.
+//! - The client's answer waits until this member has applied the index in the response. So clients read their own
+//!   writes.
+//!
+//! # Example
+//!
+//! 1. A client sends the writes A and B on one stream, and this member forwards both.
+//! 2. The leader responds to A with index 8. The client gets its answer once entry 8 is applied here.
+//! 3. The connection to the leader breaks. B may still commit, so it fails with an unknown outcome.
+//! 4. The client's next write C fails as not applied. Otherwise C could take effect without B.
+//!
+//! [`super::in_doubt`] covers a deposed leader that stays connected. All times here are in nanoseconds.
 
 #[cfg(test)]
 mod tests;
@@ -17,31 +39,29 @@ use crate::member::common::event::{Answer, RequestTag};
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::{Failure, NumberMap, Reason, RequestTrace, StreamId};
 
-/// Questions under way and answers that wait for their entry to be applied here.
+/// The pending requests, and the answers that wait for their entry to be applied here.
 ///
 /// Invariants:
-/// - every posted request is answered exactly once;
-/// - questions of one stream reach a leader in the order they were posted; once one of them failed, none of the
-///   later ones is sent (`broken`), so nothing overtakes a lost request;
-/// - a question that was sent and not answered is never sent again if deciding it twice could matter. One that the leader
-///   declined was not decided, and is asked again.
+/// - Every posted request is answered exactly once.
+/// - The requests of a stream reach a leader in the order of posting. After a lost request, no later one is sent.
+/// - A request without a response is never sent again if deciding it twice could matter.
 #[derive(Clone, Debug)]
 pub(in crate::member) struct Forwarder {
     asked: Numbered<PendingRequest>,
-    /// Numbers of questions that no leader has yet; ordered, so that streams keep their order.
+    /// The numbers of the requests that are ready to be sent. They are sorted, so that streams keep their order.
     unsent: BTreeSet<u64>,
     /// Requests wait here before they are `unsent`.
     window: Window,
-    /// The questions under way of each stream in their order, so that breaking one does not look through all others.
+    /// The pending requests of each stream in order, so that breaking a stream needs no scan of all requests.
     streams: NumberMap<StreamId, VecDeque<u64>>,
     broken: BTreeSet<StreamId>,
     doubts: InDoubt,
-    /// Streams whose connection is closed, but which have questions under way: these still keep their order.
+    /// Streams whose connection is closed, but whose pending requests must still keep their order.
     forgotten: BTreeSet<StreamId>,
-    /// Answers that wait until the entry they rest on is applied here.
+    /// Answers by the index that this member must apply first.
     unapplied: BTreeMap<u64, Vec<AwaitingApply>>,
     answers: Vec<(RequestTag, Result<Answer, Failure>)>,
-    /// Why nothing is asked at present, if so.
+    /// The reason for which all requests are refused at present, if any.
     stopped: Option<Reason>,
     next_number: u64,
     timeout: u64,
@@ -52,7 +72,7 @@ pub(in crate::member) struct Forwarder {
 
 #[derive(Clone, Debug)]
 struct PendingRequest {
-    /// The request that waits, if one does.
+    /// The client's tag, or `None` for a request of the member itself.
     tag: Option<RequestTag>,
     /// Later requests that share a barrier.
     joined: Vec<RequestTag>,
@@ -100,7 +120,7 @@ impl Forwarder {
         }
     }
 
-    /// Takes a client's question. Barriers of one turn share one question.
+    /// Queues a client's request. Consecutive unsent barriers share one request to the leader.
     pub(in crate::member) fn post(
         &mut self,
         now: u64,
@@ -129,7 +149,7 @@ impl Forwarder {
         self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent, trace });
     }
 
-    /// Refuses a client's question that no leader has seen.
+    /// Fails a request that no leader has seen, and breaks its stream.
     pub(super) fn refuse(&mut self, tag: RequestTag, stream: StreamId, why: Reason) {
         self.fail(tag, Failure::NotApplied(why));
         if stream != StreamId::NONE {
@@ -142,7 +162,7 @@ impl Forwarder {
         self.answers.push((tag, Ok(answer)));
     }
 
-    /// Asks something of this member's own, whose answer nobody waits for.
+    /// Queues a request of the member itself. The response is dropped.
     pub(in crate::member) fn mention(&mut self, now: u64, question: LeaderRequest) {
         let stream = StreamId::NONE;
         let deadline = now + self.timeout;
@@ -150,7 +170,8 @@ impl Forwarder {
         self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false, trace });
     }
 
-    /// A request of this stream was refused at the door: none of the later ones may overtake it.
+    /// Refuses all future requests of a stream, because one was refused before it was queued. Pending requests
+    /// continue.
     pub(in crate::member) fn break_off(&mut self, stream: StreamId) {
         self.broken.insert(stream);
     }
@@ -185,9 +206,11 @@ impl Forwarder {
         Some(asked)
     }
 
-    /// Puts a question back that was sent. A decision keeps its number, and with it its place in its stream: whoever
-    /// declined it will not answer it later. Anything else gets a new one, so that a late answer to the old number
-    /// cannot serve those who join the question in the meantime.
+    /// Queues a sent request again.
+    ///
+    /// A decision keeps its number, and so its position in its stream: the member that declined it sends no second
+    /// response. Other requests get a new number. Otherwise a late response could serve a read that has joined the
+    /// barrier since.
     fn put_back(&mut self, number: u64) {
         self.doubts.remove(number);
         let Some(asked) = self.asked.get_mut(number) else { return };
@@ -195,12 +218,12 @@ impl Forwarder {
         if asked.question.is_decision() {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
-            let asked = self.remove(number).expect("just seen");
+            let asked = self.remove(number).expect("the request was just found");
             self.add(asked);
         }
     }
 
-    /// Whether this question was sent and not answered yet.
+    /// Whether this request was sent and has no response yet.
     pub(super) fn awaits(&self, number: u64) -> bool {
         self.asked.get(number).is_some() && self.was_sent(number)
     }
@@ -209,12 +232,12 @@ impl Forwarder {
         !self.unsent.contains(&number) && !self.window.holds(number)
     }
 
-    /// Hands out what waits for a leader, in order, now that there is one. Each question has its number, and whether it is urgent.
+    /// Takes the requests to send, in order, each with its number and its urgency. `elsewhere`: the leader is a peer.
     pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, LeaderRequest, bool)> {
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
-            let asked = self.asked.get_mut(number).expect("an unsent question is under way");
+            let asked = self.asked.get_mut(number).expect("an unsent request is pending");
             if doubted.contains(&asked.stream) {
                 self.unsent.insert(number);
             } else {
@@ -228,16 +251,16 @@ impl Forwarder {
         sent
     }
 
-    /// An outcome arrived; `applied` is the last entry applied here.
+    /// Handles the leader's response to a request. `applied` is the last index applied here.
     pub(in crate::member) fn told(&mut self, number: u64, outcome: LeaderResponse, applied: u64) {
         if matches!(outcome, LeaderResponse::Declined(Decline::NotLeader)) {
             self.put_back(number);
             return;
         }
-        // Unknown numbers are answers to questions that timed out or were given up in the meantime.
+        // An unknown number belongs to a request that has timed out or failed meanwhile.
         let Some(mut asked) = self.remove(number) else { return };
         asked.trace.responded = Some(self.tracer.now);
-        // The old leader's answer may come while the question waits to be asked again: it is as good.
+        // The old leader's response is valid even if the request is already queued for a retry.
         self.unsent.remove(&number);
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
             LeaderResponse::Unfinished(refusal) => (*refusal, Failure::Unknown),
@@ -252,7 +275,7 @@ impl Forwarder {
             }
             LeaderResponse::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
             LeaderResponse::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),
-            // Decided in its turn like any other, so nothing overtakes it and its stream goes on.
+            // The leader refused the request in its proper order, so the stream stays intact.
             LeaderResponse::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
                 let refusal = failure(Reason::over_quota(&asked.question, bytes, limit));
@@ -277,7 +300,7 @@ impl Forwarder {
                 self.failed += 1;
                 self.rest(0, applied, &asked, Err(failure(Reason::Panicked)));
             }
-            // No leader says these after a step.
+            // No correct leader wraps these responses in `Unfinished`.
             LeaderResponse::Declined(Decline::NotLeader) | LeaderResponse::Unfinished(_) => {
                 self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
             }
@@ -285,27 +308,27 @@ impl Forwarder {
         self.tidy(asked.stream);
     }
 
-    /// The leader that has the sent questions is gone, or the way to it is: decisions are unknown, the rest is
-    /// asked again.
+    /// Handles the loss of the leader or of its connection. Sent writes fail with an unknown outcome, unless they are
+    /// in doubt. Barriers and lease requests are queued again.
     pub(in crate::member) fn leader_lost(&mut self) {
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
         let sent: Vec<u64> = self.asked.iter().map(|(number, _)| number).filter(is_sent).collect();
         for number in sent {
-            // It may have been failed already, with its stream.
+            // The request may have failed already, with its stream.
             let Some(asked) = self.asked.get(number) else { continue };
             match asked.question {
                 LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade => {
-                    let asked = self.remove(number).expect("just seen");
+                    let asked = self.remove(number).expect("the request was just found");
                     self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
                 }
-                // Losing the leader may be what was asked for: the next one tells.
+                // The requested transfer may be the cause of the loss. `led_by` checks the next leader.
                 LeaderRequest::Lead { .. } => {}
                 LeaderRequest::Barrier | LeaderRequest::Lease { .. } => self.put_back(number),
             }
         }
     }
 
-    /// There is a leader: wishes for one are fulfilled, or it is asked to hand over.
+    /// Completes the transfer requests that this new leader satisfies, and queues the other ones again.
     pub(in crate::member) fn led_by(&mut self, leader: NodeId) {
         let wish = |asked: &PendingRequest| match asked.question {
             LeaderRequest::Lead { to } => Some(to.is_none_or(|to| to == leader)),
@@ -322,15 +345,15 @@ impl Forwarder {
         }
     }
 
-    /// Fails what waited too long.
+    /// Fails the requests that have timed out.
     pub(in crate::member) fn expire(&mut self, now: u64) {
-        // Nearly in the order of deadlines: a question with a new number may fail a little late, never early.
+        // Numbers are nearly in the order of deadlines: a renumbered request may fail a little late, but never early.
         while let Some((number, asked)) = self.asked.first() {
             if asked.deadline > now {
                 break;
             }
             let is_held = self.window.holds(number);
-            let asked = self.remove(number).expect("just seen");
+            let asked = self.remove(number).expect("the request was just found");
             let failure = match (self.unsent.remove(&number), &asked.question) {
                 _ if is_held => Failure::NotApplied(self.timed_out()),
                 (true, _) => Failure::NotApplied(Reason::NoLeader),
@@ -343,8 +366,7 @@ impl Forwarder {
         self.expire_resting(now);
     }
 
-    /// Fails what was answered in time by the leader, but not applied here in time: this member is cut off, or far
-    /// behind.
+    /// Fails the answers whose entry was not applied here in time, because this member is cut off or far behind.
     fn expire_resting(&mut self, now: u64) {
         let mut late = Vec::new();
         for resting in self.unapplied.values_mut() {
@@ -361,7 +383,7 @@ impl Forwarder {
         Reason::TimedOut { milliseconds: self.timeout / MILLISECOND }
     }
 
-    /// Entries up to `applied` are applied here: gives the answers that wait for them.
+    /// Releases the answers that wait for entries up to `applied`.
     pub(in crate::member) fn applied(&mut self, applied: u64) {
         while let Some(entry) = self.unapplied.first_entry() {
             if *entry.key() > applied {
@@ -374,14 +396,14 @@ impl Forwarder {
         }
     }
 
-    /// The stream's connection is closed. What it has under way goes on as before, in order or not at all, though
-    /// nobody waits for it; the stream is remembered until that is over.
+    /// Records that a stream's connection is closed. Its pending requests still run in order or not at all, so the
+    /// stream is kept until they end.
     pub(in crate::member) fn forget(&mut self, stream: StreamId) {
         self.forgotten.insert(stream);
         self.tidy(stream);
     }
 
-    /// Remembers nothing of a closed stream that has nothing under way any more.
+    /// Drops a closed stream that has no pending request.
     fn tidy(&mut self, stream: StreamId) {
         if self.forgotten.contains(&stream) && !self.streams.contains_key(&stream) {
             self.forgotten.remove(&stream);
@@ -389,7 +411,7 @@ impl Forwarder {
         }
     }
 
-    /// Fails everything, and from now on whatever is asked: the member stops, or must not serve.
+    /// Fails all pending and future requests, because the member shuts down or must not serve.
     pub(in crate::member) fn stop(&mut self, why: &Reason) {
         self.stopped = Some(why.clone());
         self.streams.clear();
@@ -401,12 +423,12 @@ impl Forwarder {
         self.window.clear();
         self.doubts = InDoubt::default();
         for (_, waiting) in std::mem::take(&mut self.unapplied) {
-            // Decided and committed, but the state they are to be read from is not to be trusted.
+            // These requests are committed, but their clients must not read from this member's state.
             waiting.into_iter().for_each(|resting| self.fail_resting(resting, why));
         }
     }
 
-    /// Fails what is decided, but of which nobody can be told for this reason.
+    /// Fails a request whose answer waits for an entry. A successful write is reported as an unknown outcome.
     fn fail_resting(&mut self, resting: AwaitingApply, why: &Reason) {
         let failure = match resting.answer {
             Ok(Answer::Barrier | Answer::Lease(_)) => Failure::NotApplied(why.clone()),
@@ -417,7 +439,7 @@ impl Forwarder {
         self.fail(resting.tag, failure);
     }
 
-    /// Takes questions again. Streams that were broken stay so.
+    /// Accepts requests again. Broken streams stay broken.
     pub(in crate::member) fn start_again(&mut self) {
         self.stopped = None;
     }
@@ -438,6 +460,7 @@ impl Forwarder {
         self.forwarded
     }
 
+    /// Answers a request now if `index` is applied, or else keeps the answer until then.
     fn rest(&mut self, index: u64, applied: u64, asked: &PendingRequest, answer: Result<Answer, Failure>) {
         let trace = RequestTrace { index, ..asked.trace };
         // The last request gets the answer itself: the first clone of a reply allocates.
@@ -452,22 +475,24 @@ impl Forwarder {
         }
     }
 
+    /// Fails a removed request, and breaks its stream.
     fn give_up(&mut self, asked: &PendingRequest, failure: &Failure) {
         self.tracer.finish(asked.tags(), asked.trace);
         for tag in asked.tags() {
             self.fail(tag, failure.clone());
         }
         if asked.stream != StreamId::NONE {
-            // A refusal at the door may have broken it already. That leaves the earlier requests under way.
+            // `break_off` may have marked the stream already, but it leaves the earlier requests pending.
             self.broken.insert(asked.stream);
             self.break_stream(asked.stream);
         }
         self.tidy(asked.stream);
     }
 
+    /// Fails all pending requests of a stream.
     fn break_stream(&mut self, stream: StreamId) {
         for number in self.streams.remove(&stream).unwrap_or_default() {
-            let asked = self.asked.remove(number).expect("streams name questions under way");
+            let asked = self.asked.remove(number).expect("streams list only pending requests");
             self.doubts.remove(number);
             let failure =
                 if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
@@ -485,8 +510,8 @@ impl Forwarder {
         self.answers.push((tag, Err(failure)));
     }
 
-    /// Another member leads, or none does. What the leader before was asked is in doubt for up to `timeout` nanoseconds if it
-    /// is connected. Gives the number of the probe for it, if there is a doubt.
+    /// Handles a change of leader. `former` is the previous leader if it is still connected. The writes sent to it are
+    /// then in doubt for up to `timeout` nanoseconds. Returns the number of the first probe, if one is needed.
     pub(super) fn leader_changed(&mut self, now: u64, former: Option<NodeId>, timeout: u64) -> Option<u64> {
         if former.is_some() && self.doubts.of != former {
             self.give_up_doubts();
@@ -511,7 +536,8 @@ impl Forwarder {
         number
     }
 
-    /// An answer came. If it is that to a probe, gives the former leader and the next probe for it, if there is to be one.
+    /// Handles a response if it belongs to the current probe. Returns the former leader, and the number of the second
+    /// probe if one is needed.
     pub(super) fn probe_answered(&mut self, number: u64) -> Option<(NodeId, Option<u64>)> {
         let (_, is_second) = self.doubts.probe.filter(|(probe, _)| *probe == number)?;
         let former = self.doubts.of?;
@@ -523,14 +549,14 @@ impl Forwarder {
         Some((former, Some(self.probe(true))))
     }
 
-    /// The connection to a peer broke: if it is the former leader, it will answer nothing any more.
+    /// Fails the requests in doubt if the disconnected peer is the former leader, which can no longer respond.
     pub(in crate::member) fn parted(&mut self, peer: NodeId) {
         if self.doubts.of == Some(peer) {
             self.give_up_doubts();
         }
     }
 
-    /// Gives up what was in doubt for too long.
+    /// Fails all requests in doubt once one of them reaches its deadline.
     fn expire_doubts(&mut self, now: u64) {
         if self.doubts.numbers.values().any(|until| *until <= now) {
             self.give_up_doubts();
@@ -539,14 +565,14 @@ impl Forwarder {
 
     fn give_up_doubts(&mut self) {
         for number in std::mem::take(&mut self.doubts).numbers.into_keys() {
-            // It may have been failed already, with its stream.
+            // The request may have failed already, with its stream.
             if let Some(asked) = self.remove(number) {
                 self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
             }
         }
     }
 
-    /// Streams of which something is in doubt: nothing else of them is sent, for it would overtake that.
+    /// The streams with a request in doubt. Their other requests stay unsent, so that none overtakes that request.
     fn doubted_streams(&self) -> BTreeSet<StreamId> {
         let asked = self.doubts.numbers.keys().filter_map(|number| self.asked.get(*number));
         asked.map(|asked| asked.stream).filter(|stream| *stream != StreamId::NONE).collect()

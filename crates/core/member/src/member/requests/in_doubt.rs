@@ -1,23 +1,26 @@
 //! Requests in doubt: forwarded to a member that has lost its leadership, while the connection to it stays open.
 //!
-//! A leader that stood still is deposed with requests in its sockets that it never read. It declines them when it runs again:
-//! they were definitely not applied, and the next leader is asked. What it had put into its log already it cannot tell of, and
-//! says nothing. So a *probe* follows: once it is answered the former leader knows that it was deposed. The questions may still be
-//! on their way, for they travel in another lane. So a second probe is sent behind them in that one, and its answer comes behind
-//! those to all of them. What is without an answer then, or after a bounded time, has an unknown outcome and is never asked again.
+//! A stalled leader can be deposed with unread requests in its sockets. It declines them when it resumes, so they can
+//! safely go to the next leader. It sends no response for requests that are already in its log.
+//!
+//! Two *probes*, requests without an effect, separate these cases. The response to the first shows that the former
+//! leader knows of its deposal. Writes travel in another lane of the transport, and may still be in transit. So the
+//! second probe follows them in their lane, and its response comes after all of theirs.
+//!
+//! A request that has no response by then, or by its deadline, has an unknown outcome. It is never sent again.
 
 use std::collections::BTreeMap;
 
 use raft::NodeId;
 
-/// The questions in doubt.
+/// The requests in doubt.
 #[derive(Clone, Debug, Default)]
 pub(super) struct InDoubt {
     /// The former leader.
     pub(super) of: Option<NodeId>,
-    /// When each question is given up, in nanoseconds.
+    /// The deadline of each request by its number, in nanoseconds.
     pub(super) numbers: BTreeMap<u64, u64>,
-    /// The newest probe, and whether another one was answered.
+    /// The number of the pending probe, and whether it is the second one.
     pub(super) probe: Option<(u64, bool)>,
 }
 
@@ -26,7 +29,7 @@ impl InDoubt {
         self.numbers.contains_key(&number)
     }
 
-    /// The question is decided, declined or given up.
+    /// Removes a request that has got a response, or has failed.
     pub(super) fn remove(&mut self, number: u64) {
         self.numbers.remove(&number);
     }

@@ -1,6 +1,6 @@
 //! The requests of this member's clients: forwards them to the leader, and routes the leader's responses back.
 //!
-//! The leader's own requests take the same path as those of other members.
+//! The leader's own requests take the same path as those of other members. [`forwarding`] explains retries and order.
 //!
 //! This room may import `common`, `peers`, `apply` and `consensus`.
 
@@ -25,12 +25,12 @@ use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::release::FIRST_VERSION;
 use crate::{Now, PeerMessage, ProtocolId, Reason, Refused, StreamId};
 
-/// What a former leader does not decline within so many times `timing.election_max` has an unknown outcome.
+/// The longest wait for a former leader to decline a request, as a multiple of `timing.election_max`.
 const DOUBTED_TIMEOUTS: u64 = 2;
 
 /// The routing of requests and responses between members.
 pub(super) struct Requests {
-    /// The requests under way. This part hides its own data.
+    /// The pending requests.
     pub(super) forwarder: Forwarder,
     /// After a refusal by the leader, forwarding waits until this time in nanoseconds, or until the soft state changes.
     forward_again_at: u64,
@@ -162,7 +162,7 @@ impl Requests {
         }
     }
 
-    /// Another member leads, or none does. The leader before may still tell which questions it did not take.
+    /// Handles a change of leader, and probes the former leader for requests that it has not decided: see [`in_doubt`].
     pub(super) fn mark_requests_in_doubt(
         &mut self,
         environment: &mut Environment,
@@ -180,7 +180,7 @@ impl Requests {
         }
     }
 
-    /// An answer of the leader to a question of this member.
+    /// Handles the response to a request or a probe of this member.
     pub(super) fn told(
         &mut self,
         environment: &mut Environment,
@@ -198,7 +198,7 @@ impl Requests {
         }
         let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
         if declined && consensus.soft_state().leader == Some(from) && self.forwarder.awaits(number) {
-            // Whoever declines is about to say who leads, or will lead on (a hand-over that failed).
+            // Pause before the retry: either a new leader appears soon, or the leadership transfer fails.
             self.forward_again_at = now.nanoseconds.saturating_add(environment.options.pacing().heartbeat);
         }
         self.forwarder.told(number, outcome, machine.applied().0);
@@ -241,19 +241,20 @@ pub(super) fn forward_touch(
         Some(leader) if connections.is_connected(leader) => {
             environment.effects.send.push((leader, PeerMessage::Touch { leases }));
         }
-        // Without a leader nobody counts the time; the grace of the next one covers these touches.
+        // The keepalives are dropped. The grace period that a new leader gives to leases covers them.
         _ => {}
     }
 }
 
-/// Asks a former leader something that it declines, behind all decisions that it was asked for: only another one travels in
-/// their lane. It is never made, for nobody leads in term 0.
+/// Sends the second probe to a former leader. It is a `Decide` request, so that it follows the writes in their lane. It
+/// is always declined, because term 0 has no leader.
 fn send_last_probe(environment: &mut Environment, to: NodeId, number: u64) {
     let question =
         LeaderRequest::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
     environment.effects.send.push((to, PeerMessage::Forward { number, term: 0, question }));
 }
 
+/// Sends a response to a peer, in a form that the peer's release understands. Without such a form, nothing is sent.
 pub(super) fn tell(
     environment: &mut Environment,
     connections: &Connections,

@@ -1,8 +1,8 @@
-//! A map for items that come with rising numbers and mostly leave in that order. It may not know what an item is.
+//! A map for items that come with rising numbers and mostly leave in that order. A removed item leaves a *hole*.
 
 use std::collections::VecDeque;
 
-/// Holes that are kept however few items there are.
+/// The number of holes that are tolerated even with few items.
 const HOLES: usize = 1024;
 /// Slots for which an empty map keeps its memory.
 const KEPT_SLOTS: usize = 4096;

@@ -1,4 +1,4 @@
-//! Collects the traces of requests that were answered late. It knows no request.
+//! Collects the traces of slow requests.
 
 use crate::RequestTrace;
 use crate::member::common::event::RequestTag;
@@ -8,7 +8,7 @@ use crate::member::common::event::RequestTag;
 pub(super) struct Tracer {
     /// The time of the present turn, in nanoseconds.
     pub(super) now: u64,
-    /// Faster requests leave no trace.
+    /// The duration from which a request leaves a trace, in nanoseconds.
     pub(super) threshold: u64,
     pub(super) traces: Vec<(RequestTag, RequestTrace)>,
 }
@@ -20,7 +20,7 @@ impl Default for Tracer {
 }
 
 impl Tracer {
-    /// These requests get their answer in this turn.
+    /// Records the trace of requests that are answered in this turn, if they were slow.
     pub(super) fn finish(&mut self, tags: impl IntoIterator<Item = RequestTag>, trace: RequestTrace) {
         if self.now.saturating_sub(trace.posted) >= self.threshold {
             self.traces.extend(tags.into_iter().map(|tag| (tag, trace)));

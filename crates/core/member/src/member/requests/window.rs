@@ -1,5 +1,5 @@
-//! Flow control of forwarding: a window of unanswered bytes for each protocol. The rest waits here, where connections take turns.
-//! So one protocol's requests fill neither the connection to the leader nor the leader's memory. It may not know what is asked.
+//! Flow control of forwarding: a window of unanswered bytes for each protocol. Further requests wait in a queue that is
+//! fair between connections. So one protocol fills neither the connection to the leader nor the leader's memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use crate::member::common::fair_queue::FairQueue;
 use crate::member::common::request::Flow;
 use crate::message::LeaderRequest;
 
-/// What a request counts for beside its bytes, so that small ones are bounded too.
+/// The overhead that is charged for each request, so that the number of small requests is bounded too.
 const REQUEST_BYTES: usize = 256;
 
 /// Invariant: the requests of one stream enter the window in their order.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
-    /// Bytes of one protocol from which on its requests wait.
+    /// The size of each protocol's window, in bytes.
     limit: usize,
     protocols: BTreeMap<ProtocolId, Open>,
     /// The numbers of the requests that wait.
@@ -25,7 +25,7 @@ pub(super) struct Window {
 struct Open {
     /// Bytes of the requests in the window.
     bytes: usize,
-    /// Numbers and bytes. Requests that failed while they waited are skipped later.
+    /// The number and the bytes of each waiting request. Requests that fail while they wait are skipped later.
     waiting: FairQueue<Flow, (u64, usize)>,
 }
 
@@ -34,7 +34,7 @@ impl Window {
         Window { limit, protocols: BTreeMap::new(), held: BTreeSet::new() }
     }
 
-    /// Whether a new question may be sent now. If not, [`Window::leave`] gives it later.
+    /// Adds a request, and returns whether it may be sent now. If not, [`Window::leave`] releases it later.
     pub(super) fn enter(&mut self, number: u64, question: &LeaderRequest, is_urgent: bool) -> bool {
         let LeaderRequest::Decide { protocol, client, stream, request } = question else { return true };
         let flow = Flow::of(*client, *stream);
@@ -50,7 +50,7 @@ impl Window {
         false
     }
 
-    /// A question was answered or failed. Those that may be sent in its place join `unsent`.
+    /// Removes a finished request. The waiting requests that now fit the window join `unsent`.
     pub(super) fn leave(&mut self, number: u64, question: &LeaderRequest, unsent: &mut BTreeSet<u64>) {
         let LeaderRequest::Decide { protocol, request, .. } = question else { return };
         if self.held.remove(&number) {
@@ -68,12 +68,12 @@ impl Window {
         }
     }
 
-    /// Whether a question waits for room.
+    /// Whether a request waits for room in the window.
     pub(super) fn holds(&self, number: u64) -> bool {
         self.held.contains(&number)
     }
 
-    /// All questions are gone.
+    /// Forgets all requests.
     pub(super) fn clear(&mut self) {
         *self = Window::new(self.limit);
     }

@@ -1,4 +1,4 @@
-//! Tests of forwarded requests whose responses are late.
+//! Tests of forwarded requests whose responses are late or lost.
 
 use bytes::Bytes;
 
@@ -16,8 +16,8 @@ fn decide() -> LeaderRequest {
     }
 }
 
-/// Posts the question as number 1, lets the leader answer with `outcome` (or not), and shows what is answered when the
-/// time limit is over and the entry was never applied here.
+/// Posts a request, and delivers the leader's `outcome`, if any. Returns the answers at the timeout, before which the
+/// entry is not applied.
 fn check(question: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     forwarder.post(0, RequestTag(7), StreamId(3), question, false);
@@ -29,7 +29,7 @@ fn check(question: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(Reque
     assert_eq!(forwarder.take_answers(), [], "nothing fails before its time");
     forwarder.expire(TIMEOUT);
     let answers = forwarder.take_answers();
-    // What is applied after that was answered already.
+    // Applying the entry after the timeout gives no second answer.
     forwarder.applied(9);
     assert_eq!(forwarder.take_answers(), []);
     answers
@@ -45,14 +45,14 @@ fn an_answer_whose_entry_is_not_applied_here_in_time_is_a_failure() {
 }
 
 #[test]
-fn a_question_that_is_not_answered_in_time_is_a_failure_of_its_kind() {
+fn a_timed_out_write_is_unknown_and_a_timed_out_read_is_not_applied() {
     let timed_out = || Reason::TimedOut { milliseconds: TIMEOUT / MILLISECOND };
     assert_eq!(check(decide(), None), [(RequestTag(7), Err(Failure::Unknown(timed_out())))]);
     assert_eq!(check(LeaderRequest::Barrier, None), [(RequestTag(7), Err(Failure::NotApplied(timed_out())))]);
 }
 
 #[test]
-fn a_wish_for_a_leader_outlives_the_leader_and_is_fulfilled_by_the_next() {
+fn a_transfer_request_is_retried_until_its_target_leads() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     forwarder.post(0, RequestTag(7), StreamId::NONE, LeaderRequest::Lead { to: Some(NodeId(2)) }, false);
     forwarder.send(true);
@@ -66,22 +66,22 @@ fn a_wish_for_a_leader_outlives_the_leader_and_is_fulfilled_by_the_next() {
     assert_eq!(forwarder.take_answers(), [(RequestTag(7), Ok(Answer::Led { by: NodeId(2) }))]);
 }
 
-/// Two requests of one stream are with leader 1 when another one takes over, and a third is posted after that.
+/// Sends two requests of one stream to leader 1, deposes it, and posts a third. Also returns the probe's number.
 fn in_doubt() -> (Forwarder, u64) {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     for tag in [1, 2] {
         forwarder.post(0, RequestTag(tag), StreamId(3), decide(), false);
     }
     forwarder.send(true);
-    let probe = forwarder.leader_changed(0, Some(NodeId(1)), TIMEOUT / 2).expect("there is a doubt");
+    let probe = forwarder.leader_changed(0, Some(NodeId(1)), TIMEOUT / 2).expect("requests are in doubt");
     forwarder.post(0, RequestTag(3), StreamId(3), decide(), false);
-    assert_eq!(forwarder.send(true), [], "nothing overtakes what is in doubt");
+    assert_eq!(forwarder.send(true), [], "no request overtakes one in doubt");
     assert_eq!(forwarder.take_answers(), []);
     (forwarder, probe)
 }
 
 #[test]
-fn what_a_former_leader_declines_is_asked_of_the_next_one_in_order() {
+fn requests_that_a_former_leader_declines_are_retried_in_order() {
     let (mut forwarder, probe) = in_doubt();
     forwarder.told(1, LeaderResponse::Declined(Decline::NotLeader), 0);
     assert_eq!(forwarder.send(true), []);
@@ -94,15 +94,15 @@ fn what_a_former_leader_declines_is_asked_of_the_next_one_in_order() {
 }
 
 #[test]
-fn what_a_former_leader_says_nothing_of_is_unknown_and_never_asked_again() {
+fn a_request_in_doubt_without_a_response_is_unknown_and_never_retried() {
     let unknown = |answers: Vec<(RequestTag, Result<Answer, Failure>)>| {
         assert_eq!(answers[0], (RequestTag(1), Err(Failure::Unknown(Reason::LeaderLost))));
         assert_eq!(answers.len(), 3, "the others are of the same stream");
     };
     let (mut forwarder, probe) = in_doubt();
-    let (_, second) = forwarder.probe_answered(probe).expect("it is the probe");
-    assert_eq!(forwarder.take_answers(), [], "what is declined in the same turn may come behind it");
-    assert_eq!(forwarder.probe_answered(second.expect("there is another")), Some((NodeId(1), None)));
+    let (_, second) = forwarder.probe_answered(probe).expect("the number is that of the first probe");
+    assert_eq!(forwarder.take_answers(), [], "refusals may still follow the first probe's response");
+    assert_eq!(forwarder.probe_answered(second.expect("a second probe follows")), Some((NodeId(1), None)));
     unknown(forwarder.take_answers());
     assert!(!forwarder.has_unsent());
 
@@ -118,7 +118,7 @@ fn what_a_former_leader_says_nothing_of_is_unknown_and_never_asked_again() {
 }
 
 #[test]
-fn nothing_overtakes_a_lost_request_in_a_stream_that_was_refused_at_the_door() {
+fn no_request_overtakes_a_lost_one_in_a_stream_that_is_already_broken() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, 1);
     let stream = StreamId(3);
     for tag in [7, 8] {
