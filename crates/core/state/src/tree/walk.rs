@@ -262,7 +262,7 @@ impl<'a, V: Value> Walk<'a, V> {
             Slot::Leaf { label, .. } => label.append_to(&mut self.key),
             Slot::Branch { label, .. } => label.append_to(&mut self.key),
             Slot::LongLeaf { label, .. } | Slot::LongBranch { label, .. } => {
-                self.key.extend_from_slice(label.as_slice())
+                self.key.extend_from_slice(label.as_slice());
             }
         }
         self.here = match slot {

@@ -92,8 +92,7 @@ impl UnsyncedWatches {
         let mut revision = self.first().map_or(state.revision() + 1, |(place, _)| place);
         let mut walk = Walk { until: state.revision() + 1, ..Walk::default() };
         let mut count = 0;
-        let mut scanned = 0;
-        for change in history(state, revision)? {
+        for (scanned, change) in history(state, revision)?.enumerate() {
             if change.revision != revision {
                 let full = count >= limits.batch_events
                     || walk.bytes >= limits.batch_bytes
@@ -105,7 +104,6 @@ impl UnsyncedWatches {
                 }
                 revision = change.revision;
             }
-            scanned += 1;
             if change.table != KEYS {
                 continue;
             }

@@ -230,7 +230,7 @@ impl Kafka {
         records: impl IntoIterator<Item = Record>,
     ) -> Result<(), Unfinished> {
         Decision::run(&self.rules, context, transaction, Request::default(), &[], |decision| {
-            decision.effects.append_all(records)
+            decision.effects.append_all(records);
         })
     }
 }
