@@ -1,11 +1,10 @@
-//! Payload of one log entry: the deltas of one turn, with a checksum that the leader adds and every hop verifies. It may not know
-//! what the deltas mean.
+//! Payload of one log entry: the deltas of one turn, with a checksum that the leader adds and every receiver verifies.
 
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// The deltas of one turn, in order, as the bytes that disk, peers and apply share.
+/// The encoded deltas of one turn, in order. The log, the peer connections and the state machine share this buffer.
 ///
 /// Layout, little-endian: CRC-32C of all that follows (4), format (1), then for each delta its length (4) and bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -14,7 +13,7 @@ pub struct Batch(Bytes);
 /// Why bytes are not a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DamagedBatch {
-    /// The checksum does not fit the content.
+    /// The checksum does not match the content.
     #[error("the entry's checksum does not fit its content")]
     Checksum,
     /// The content does not follow the layout, or has a format this version does not know.
@@ -27,7 +26,7 @@ const CHECKSUM_BYTES: usize = 4;
 const HEADER_BYTES: usize = CHECKSUM_BYTES + 1;
 
 impl Batch {
-    /// Seals the deltas of one turn.
+    /// Encodes the deltas of one turn, and adds the checksum.
     #[must_use]
     pub fn seal(deltas: &[Bytes]) -> Batch {
         let size = HEADER_BYTES + deltas.iter().map(|delta| 4 + delta.len()).sum::<usize>();
@@ -43,10 +42,10 @@ impl Batch {
         Batch(bytes.freeze())
     }
 
-    /// Takes bytes from a peer or a file, checking seal and layout.
+    /// Verifies the checksum and the layout of bytes from a peer or a file.
     ///
     /// # Errors
-    /// [`DamagedBatch`] if they are not what a leader sealed.
+    /// [`DamagedBatch`] if the checksum or the layout is wrong.
     pub fn open(bytes: Bytes) -> Result<Batch, DamagedBatch> {
         let Some((checksum, content)) = bytes.split_at_checked(CHECKSUM_BYTES) else {
             return Err(DamagedBatch::Checksum);
@@ -68,7 +67,7 @@ impl Batch {
         Batch(Bytes::copy_from_slice(&self.0))
     }
 
-    /// The sealed bytes.
+    /// The encoded batch, with its checksum.
     #[must_use]
     pub fn bytes(&self) -> &Bytes {
         &self.0
@@ -85,7 +84,7 @@ impl Batch {
         self.spans().map(|span| &self.0[span])
     }
 
-    /// Where the deltas are, up to the first one that does not fit.
+    /// The byte ranges of the deltas. Stops before the first delta whose length exceeds the buffer.
     fn spans(&self) -> impl Iterator<Item = Range<usize>> + Clone {
         let span_at = |at: usize| {
             let length = self.0.get(at..at + 4)?.try_into().map(u32::from_le_bytes).ok()? as usize;
@@ -111,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sealed_is_what_is_opened() {
+    fn a_batch_round_trips() {
         let batch = Batch::open(sample().bytes().clone()).expect("a sealed batch opens");
         assert_eq!(batch.deltas(), [&b"one"[..], b"", b"three"]);
     }
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_false_length_under_a_true_checksum_is_refused() {
+    fn a_wrong_length_with_a_valid_checksum_is_refused() {
         let mut content = vec![FORMAT];
         content.extend_from_slice(&100_u32.to_le_bytes());
         content.extend_from_slice(b"short");

@@ -1,22 +1,23 @@
-//! Time as the member sees it: handed in with every event, never read.
+//! The member's time. The caller passes it in with every event, and the member never reads a clock.
 
-/// The present, read once per turn by the shell (or made up by the simulator).
+/// The current time. The shell reads it once per turn, or the simulator supplies it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic nanoseconds since an arbitrary start. Judges silence, deadlines and leases.
+    /// Monotonic nanoseconds since an arbitrary start. Used for timeouts, deadlines and leases.
     pub nanoseconds: u64,
-    /// Wall-clock milliseconds since 1970. Written into rows and shown to people. It decides only the first revision after a restore.
+    /// Wall-clock milliseconds since 1970. Written into rows and shown to people. It decides only the first revision
+    /// after a restore.
     pub unix_milliseconds: u64,
 }
 
 /// Nanoseconds in a millisecond.
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 
-/// A clock that stands still while this member does.
+/// A clock that stops while this member's process is paused.
 ///
-/// Leases are judged by it: if the process was stopped or starved for ten seconds, the keepalives of those ten
-/// seconds lie unread in its sockets, and nobody may be expired for them. So one step of the clock never
-/// counts more than [`AwakeClock::STEP`].
+/// Leases expire by this clock. If the process was stopped or starved for ten seconds, the keepalives of that time are
+/// still unread in its sockets, so their leases must not expire. One advance therefore counts at most
+/// [`AwakeClock::STEP`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AwakeClock {
     awake: u64,
@@ -24,9 +25,8 @@ pub(crate) struct AwakeClock {
 }
 
 impl AwakeClock {
-    /// The longest silence between two turns that still counts as being awake. Whoever goes by this clock looks at it
-    /// twice as often ([`look_again_at`](Self::look_again_at)), so a longer one means that the member itself was not
-    /// running.
+    /// The longest gap between two advances that counts in full, in nanoseconds. Callers advance the clock twice as
+    /// often ([`look_again_at`](Self::look_again_at)), so a longer gap means that the process was paused.
     const STEP: u64 = 250 * MILLISECOND;
 
     /// Moves on to `now` and returns the nanoseconds this member has been awake so far.
@@ -37,7 +37,7 @@ impl AwakeClock {
         self.awake
     }
 
-    /// When to look again, in nanoseconds, so that no time awake is lost.
+    /// The deadline for the next advance, in monotonic nanoseconds. Meeting it ensures that all running time counts.
     pub(crate) fn look_again_at(&self) -> u64 {
         self.last.saturating_add(Self::STEP / 2)
     }

@@ -1,8 +1,7 @@
-//! The bytes of everything the member itself writes: small fixed fields copied together, payloads lent.
+//! Binary encoding of the primitives and Raft types that log records (`record`) and peer messages (`wire`) share.
 //!
-//! Layouts are little-endian. This file knows the primitive fields and the parts of consensus that both the log
-//! (`record`) and the peers (`wire`) speak of; it may not know sockets or files. Whatever is read here may be
-//! garbage: every reader answers `None`, never panics, and allocates no more than its input is long.
+//! Numbers are little-endian. Input may be corrupt: each read then returns `None`, and never panics. Allocations are
+//! bounded by the length of the input.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use raft::{Ballot, Body, Entries, Entry, Index, Learner, LogId, Membership, Node
 
 use crate::Batch;
 
-/// Bytes in several parts, so that payloads need not be copied to stand between fields.
+/// An encoder whose output is a list of buffers, so that large payloads are shared and not copied.
 #[derive(Debug)]
 pub struct Writer {
     parts: Vec<Bytes>,
@@ -19,10 +18,10 @@ pub struct Writer {
     length: usize,
 }
 
-/// Payloads at least this long are lent; shorter ones are cheaper to copy than to hand on.
+/// Payloads of at least this many bytes become a buffer of their own. Shorter ones are cheaper to copy.
 const LEND_FROM: usize = 1024;
 
-/// Room that a writer starts with. The fields of most messages and records fit into it.
+/// The initial capacity of a writer. The fields of most messages and records fit into it.
 const FIELD_BYTES: usize = 128;
 
 impl Default for Writer {
@@ -56,17 +55,17 @@ impl Writer {
         self.fields.put_u128_le(value);
     }
 
-    /// Yes or no, in one byte.
+    /// A boolean, in one byte.
     pub fn flag(&mut self, value: bool) {
         self.u8(u8::from(value));
     }
 
-    /// How many things follow.
+    /// A length or a number of items, in four bytes.
     pub fn count(&mut self, value: usize) {
-        self.u32(u32::try_from(value).expect("whatever is counted here is bounded far below 2^32"));
+        self.u32(u32::try_from(value).expect("counts are bounded far below 2^32"));
     }
 
-    /// Bytes behind their length; long ones are lent.
+    /// Length-prefixed bytes. A long payload is shared and not copied.
     pub fn payload(&mut self, value: &Bytes) {
         self.count(value.len());
         self.length += value.len();
@@ -78,14 +77,14 @@ impl Writer {
         }
     }
 
-    /// Text behind its length.
+    /// A length-prefixed UTF-8 string.
     pub fn text(&mut self, value: &str) {
         self.count(value.len());
         self.length += value.len();
         self.fields.put_slice(value.as_bytes());
     }
 
-    /// A map of texts behind its length.
+    /// A map of strings, prefixed by its number of entries.
     pub fn texts(&mut self, values: &BTreeMap<String, String>) {
         self.count(values.len());
         for (key, value) in values {
@@ -99,12 +98,12 @@ impl Writer {
         self.length
     }
 
-    /// All that was written, to fill in a field afterwards. `None` if a payload was lent.
+    /// The output so far, for filling in a header afterwards. `None` if the output has several buffers.
     pub(crate) fn in_one_piece(&mut self) -> Option<&mut [u8]> {
         self.parts.is_empty().then_some(&mut self.fields[..])
     }
 
-    /// All that was written, in parts.
+    /// Returns the buffers of the output, in order.
     pub fn finish(mut self) -> Vec<Bytes> {
         if !self.fields.is_empty() {
             self.parts.reserve_exact(1);
@@ -113,13 +112,13 @@ impl Writer {
         self.parts
     }
 
-    /// The place of an entry.
+    /// The term and index of an entry.
     pub fn log_id(&mut self, id: LogId) {
         self.u64(id.term.0);
         self.u64(id.index.0);
     }
 
-    /// A ballot.
+    /// A term and the vote in that term.
     pub fn ballot(&mut self, ballot: Ballot) {
         self.u64(ballot.term.0);
         self.flag(ballot.vote.is_some());
@@ -147,13 +146,13 @@ impl Writer {
         self.fields.put_slice(&membership.notes);
     }
 
-    /// What a snapshot says of itself.
+    /// The last entry and the membership of a snapshot.
     pub fn snapshot_meta(&mut self, meta: &SnapshotMeta) {
         self.log_id(meta.last);
         self.membership(&meta.membership);
     }
 
-    /// Entries behind their number.
+    /// Log entries, prefixed by their count.
     pub fn entries(&mut self, entries: &[Entry<Batch>]) {
         self.count(entries.len());
         for entry in entries {
@@ -173,7 +172,7 @@ impl Writer {
     }
 }
 
-/// Reads what a [`Writer`] wrote, or garbage.
+/// A decoder for the output of a [`Writer`]. Each read returns `None` for truncated or invalid input.
 #[derive(Debug)]
 pub struct Reader {
     bytes: Bytes,
@@ -185,7 +184,7 @@ impl Reader {
         Reader { bytes }
     }
 
-    /// The next bytes, this many.
+    /// The next `length` bytes.
     pub fn take(&mut self, length: usize) -> Option<Bytes> {
         (length <= self.bytes.len()).then(|| self.bytes.split_to(length))
     }
@@ -210,7 +209,7 @@ impl Reader {
         Some(u128::from_le_bytes(self.take(16)?[..].try_into().ok()?))
     }
 
-    /// Yes or no, in one byte.
+    /// A boolean, in one byte.
     pub fn flag(&mut self) -> Option<bool> {
         match self.u8()? {
             0 => Some(false),
@@ -219,30 +218,31 @@ impl Reader {
         }
     }
 
-    /// A number of things that follow, each of at least `smallest` bytes: never more than the rest can hold.
+    /// The number of items that follow, each of at least `smallest` bytes. `None` if the remaining input is too short
+    /// for them.
     pub fn count(&mut self, smallest: usize) -> Option<usize> {
         let count = usize::try_from(self.u32()?).ok()?;
         (count.checked_mul(smallest)? <= self.bytes.len()).then_some(count)
     }
 
-    /// Bytes behind their length; long ones are lent.
+    /// Length-prefixed bytes. The result shares the input's buffer.
     pub fn payload(&mut self) -> Option<Bytes> {
         let length = self.count(1)?;
         self.take(length)
     }
 
-    /// Text behind its length.
+    /// A length-prefixed UTF-8 string.
     pub fn text(&mut self) -> Option<String> {
         String::from_utf8(self.payload()?.to_vec()).ok()
     }
 
-    /// A map of texts behind its length.
+    /// A map of strings, prefixed by its number of entries.
     pub fn texts(&mut self) -> Option<BTreeMap<String, String>> {
         let count = self.count(8)?;
         (0..count).map(|_| Some((self.text()?, self.text()?))).collect()
     }
 
-    /// The value, if nothing follows it.
+    /// Returns `value` if all input was consumed.
     pub fn end<T>(self, value: T) -> Option<T> {
         self.bytes.is_empty().then_some(value)
     }
@@ -252,12 +252,12 @@ impl Reader {
         self.u64().map(NodeId)
     }
 
-    /// The place of an entry.
+    /// The term and index of an entry.
     pub fn log_id(&mut self) -> Option<LogId> {
         Some(LogId { term: Term(self.u64()?), index: Index(self.u64()?) })
     }
 
-    /// A ballot.
+    /// A term and the vote in that term.
     pub fn ballot(&mut self) -> Option<Ballot> {
         let term = Term(self.u64()?);
         let voted = self.flag()?;
@@ -283,12 +283,12 @@ impl Reader {
         membership.validate().is_ok().then_some(membership)
     }
 
-    /// What a snapshot says of itself.
+    /// The last entry and the membership of a snapshot.
     pub fn snapshot_meta(&mut self) -> Option<SnapshotMeta> {
         Some(SnapshotMeta { last: self.log_id()?, membership: self.membership()? })
     }
 
-    /// Entries behind their number.
+    /// Log entries, prefixed by their count.
     pub fn entries(&mut self) -> Option<Entries<Batch>> {
         let count = self.count(9)?;
         let mut entries = Vec::with_capacity(count.min(1024));

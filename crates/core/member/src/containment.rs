@@ -1,4 +1,4 @@
-//! Calls into a protocol's code that may panic or take too long. Neither ends the member. It may not know what the call does.
+//! Contains calls into a protocol's code, so that a panic or an expensive call does not stop the member.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,13 +20,14 @@ pub fn deciding_protocol() -> Option<ProtocolId> {
 /// Why a call did not return.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Interruption {
-    /// It cost more than its limit.
+    /// The call exceeded its cost limit.
     OverBudget,
-    /// It panicked with this message.
+    /// The call panicked with this message.
     Panic(String),
 }
 
-/// Runs a protocol's code up to a [cost](Work::cost). After an error, the caller drops the state that `call` was changing.
+/// Runs a protocol's code up to a [cost](Work::cost). After an error, the caller drops the state that `call` was
+/// changing.
 pub(crate) fn contain<T>(protocol: ProtocolId, cost: u64, call: impl FnOnce() -> T) -> Result<T, Interruption> {
     let outer = DECIDING.replace(Some(protocol));
     let ended = catch_unwind(AssertUnwindSafe(|| Work::limited(cost, call)));
@@ -40,7 +41,7 @@ pub(crate) fn contain<T>(protocol: ProtocolId, cost: u64, call: impl FnOnce() ->
     })
 }
 
-/// Asks a protocol something about a request. A panic is a no.
+/// Evaluates a predicate of a protocol. A panic counts as `false`.
 pub(crate) fn holds(protocol: ProtocolId, question: impl FnOnce() -> bool) -> bool {
     contain(protocol, u64::MAX, question).unwrap_or(false)
 }

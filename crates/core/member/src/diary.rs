@@ -1,25 +1,26 @@
-//! The election diary: what happened to a member and why, in plain words and numbers. Plain data for people and
-//! scripts; nothing is ever decided by it. It may not know who writes it, where it is kept or how it is shown.
+//! Types of the *diary*: a member's local record of elections and faults, with their causes.
+//!
+//! The diary is for operators and scripts, and no decision depends on it. `member::common::diary` writes the entries.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use serde::{Deserialize, Serialize};
 
-/// One thing that a member saw or did.
+/// One event in a member's diary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiaryEntry {
     /// When, in wall-clock milliseconds since 1970, by the clock of the member's machine.
     pub unix_milliseconds: u64,
     /// The name of the member whose diary this is.
     pub member: String,
-    /// The term it was in.
+    /// The member's term at that time.
     pub term: u64,
-    /// What kind of thing it was.
+    /// The kind of the event.
     pub kind: DiaryKind,
-    /// The whole of it in one sentence whose subject is the member: "follows m2 in term 5".
+    /// The event as one sentence whose subject is the member: "follows m2 in term 5".
     pub text: String,
-    /// The same for programs, and what else was known at that moment.
+    /// The event as structured data, with the measurements of that moment.
     #[serde(default, skip_serializing_if = "Facts::is_empty")]
     pub facts: Facts,
 }
@@ -36,41 +37,41 @@ impl DiaryEntry {
     }
 }
 
-/// What kind of thing an entry tells.
+/// The kind of event that a diary entry records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiaryKind {
     /// The member was started.
     Started,
-    /// It was told to stop.
+    /// The member was asked to stop.
     Stopped,
-    /// It stops by itself: it cannot go on without risking a wrong answer.
+    /// The member stops by itself, because continuing would risk a wrong reply.
     Fatal,
-    /// Its process did not run for a while.
+    /// The member's process did not run for a while.
     Paused,
-    /// It asks for pre-votes or votes.
+    /// The member requests pre-votes or votes.
     Campaign,
-    /// Its asking for votes ended well, or was overtaken.
+    /// The member won a pre-vote or an election, or abandoned it because of a leader or a later term.
     Tally,
-    /// It asked for pre-votes in vain.
+    /// The member's pre-vote was lost or timed out.
     PreVoteFailed,
-    /// It asked for votes in vain.
+    /// The member's election was lost or timed out.
     ElectionFailed,
-    /// It gave somebody its pre-vote or vote.
+    /// The member granted a pre-vote or a vote.
     Vote,
-    /// It refused somebody its pre-vote or vote.
+    /// The member refused a pre-vote or a vote.
     Refusal,
-    /// It was elected.
+    /// The member was elected.
     Leader,
-    /// It leads no longer.
+    /// The member lost leadership.
     StepDown,
-    /// It follows a leader, or waits for one.
+    /// The member follows a leader, or waits for one.
     Follower,
-    /// It begins to hand leadership over.
+    /// The member starts a leadership transfer.
     Transfer,
-    /// Handing over came to nothing.
+    /// A leadership transfer failed.
     TransferFailed,
-    /// A connection to a peer stands.
+    /// A connection to a peer was established.
     Connected,
     /// A connection to a peer broke.
     ConnectionLost,
@@ -78,27 +79,27 @@ pub enum DiaryKind {
     Disk,
     /// The list of members changed.
     Membership,
-    /// A snapshot was written, sent for, received, or could not be.
+    /// A snapshot was written, requested or transferred, or one of these steps failed.
     Snapshot,
-    /// Its rows are not the leader's.
+    /// The states of the members differ.
     Divergence,
     /// Many leases ran out at once.
     ExpiryStorm,
-    /// A peer said what no correct member says.
+    /// A peer sent an invalid message.
     Unsound,
-    /// Its disk holds something other than what was written to it, or lost it.
+    /// Data on the member's disk is corrupt or lost.
     Damage,
-    /// What its disk had lost is back.
+    /// The lost data was recovered.
     Repaired,
-    /// The state crossed a mark of the quota, or fell below it again.
+    /// The state crossed the soft or the hard quota, or the quota refused a write.
     Quota,
     /// The disk is full, or has room again.
     Space,
-    /// It has to apply entries before it serves, or has done so.
+    /// The member must apply entries before it serves clients, or has finished applying them.
     Readiness,
-    /// Members stood still, so elections wait longer.
+    /// The election timeout was extended, because members have stalled.
     Patience,
-    /// It learned of an event of a protocol, which matters to more than one client.
+    /// A protocol reported an event that matters to more than one client.
     Protocol,
     /// A kind that this version does not know; only ever read, never written.
     #[serde(other)]
@@ -185,7 +186,7 @@ impl Display for DiaryKind {
     }
 }
 
-/// The cause of an entry, for programs that tell it in another language. The other [`Facts`] have its names and numbers.
+/// The cause of an entry, for programs that translate the diary. `peer` and `count` below are fields of [`Facts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiaryCause {
@@ -230,67 +231,66 @@ pub enum DiaryCause {
     Other,
 }
 
-/// What an entry says in numbers and names. Everything that does not apply or is not known is left out.
+/// The structured data of a diary entry. Fields that are unknown or do not apply are omitted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Facts {
-    /// Why, without what: "m1's connection was lost 2 ms ago".
+    /// The cause as text: "m1's connection was lost 2 ms ago".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub because: Option<String>,
-    /// The same as a type, for changes of role and for transfers. Older versions do not write it.
+    /// The cause as a type, for changes of role and for transfers. Older versions do not write it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<DiaryCause>,
     /// The member's role from then on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// The leader that it knows from then on.
+    /// The known leader from then on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
     /// The other member that the entry is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// How long nothing had been heard of `peer`.
+    /// The time since the last message from `peer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_milliseconds: Option<u64>,
     /// How long ago the connection to `peer` broke.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_milliseconds_ago: Option<u64>,
-    /// How long it took: an election from the first question on, a pause.
+    /// The duration of a pause, or of an election including its pre-vote.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub took_milliseconds: Option<u64>,
-    /// How many: leases of an expiry storm, or voters with contact when the quorum was lost.
+    /// The number of leases in an expiry storm, or of reachable voters when the quorum was lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
-    /// Who said yes, the asker included.
+    /// The members that granted their vote, including the candidate.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub yes: Vec<String>,
-    /// Who said no, and why.
+    /// The members that refused their vote, each with its reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub no: BTreeMap<String, String>,
-    /// Who did not answer.
+    /// The voters that did not respond.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<String>,
-    /// How often the same happened since the first entry about it. Of a series only the 1st, 2nd, 4th, 8th … are
-    /// written down.
+    /// The number of occurrences of a repeated event. Only the 1st, 2nd, 4th, 8th … occurrence gets an entry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub times: Option<u64>,
-    /// What the disk was like at that moment.
+    /// The disk's latencies at that moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskFacts>,
-    /// What the other members were like at that moment, by name.
+    /// The connections to the other members at that moment, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<String, PeerFacts>,
 }
 
 impl Facts {
-    /// Whether there is none.
+    /// Whether no field is set.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Facts::default()
     }
 }
 
-/// What the disk of the log was like.
+/// The latencies of the disk that holds the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DiskFacts {
@@ -303,25 +303,24 @@ pub struct DiskFacts {
     pub waiting_microseconds: Option<u64>,
 }
 
-/// What another member was like, seen from the one whose diary this is.
+/// The connection to a peer, as the diary's member measured it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PeerFacts {
-    /// Whether a connection to it stood.
+    /// Whether the peer was connected.
     pub connected: bool,
-    /// When it was last heard.
+    /// The time since the peer's last message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heard_milliseconds_ago: Option<u64>,
-    /// How long it took to answer the newest ping of the last ten seconds, in microseconds; the time that the messages
-    /// waited in both members included.
+    /// The newest round trip of a ping within the last ten seconds. It includes the queueing in both members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_trip_microseconds: Option<u64>,
-    /// How long a ping had been without an answer by then, in microseconds.
+    /// The age of the oldest unanswered ping.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unanswered_microseconds: Option<u64>,
 }
 
-/// What was found of a diary.
+/// A diary that was read back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diary {
     /// Its entries, in the order in which they were written.

@@ -1,22 +1,22 @@
-//! Failures of a request in the member itself, and their reasons. It may not know what a protocol makes of it.
+//! Failures of a request in the member itself, and their reasons. Each protocol translates them into its own errors.
 
 use std::fmt;
 
 use crate::{LeaderRequest, QuotaRefusal};
 
-/// The two kinds of "no answer". They differ in what a client may conclude, so they are never mixed.
+/// A request ended without a reply. The two kinds are never mixed, because only one of them makes a retry safe.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The request was definitely not applied and never will be: it may be sent again.
     #[error("not applied: {0}")]
     NotApplied(Reason),
-    /// Nobody here knows whether the request was applied or will be.
+    /// This member cannot know whether the request was applied or will be.
     #[error("outcome unknown: {0}")]
     Unknown(Reason),
 }
 
 impl Failure {
-    /// The reason, whichever kind it is.
+    /// The reason for the failure.
     #[must_use]
     pub fn reason(&self) -> &Reason {
         match self {
@@ -25,7 +25,7 @@ impl Failure {
     }
 }
 
-/// The cause of a [`Failure`] in plain words.
+/// The cause of a [`Failure`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// No leader was known for as long as the request was allowed to wait.
@@ -44,7 +44,7 @@ pub enum Reason {
         /// The bound.
         value: u64,
     },
-    /// The request is larger than a request may be.
+    /// The request exceeds the size limit.
     TooLarge {
         /// The request's size in bytes.
         bytes: u64,
@@ -80,9 +80,9 @@ pub enum Reason {
     StreamBroken,
     /// The member is stopping.
     Stopping,
-    /// The member's rows are not the leader's, and it is getting others: ask another member.
+    /// The member's state has diverged and is under repair. The client should use another member.
     Diverged,
-    /// The member receives a snapshot, and applies nothing until it has all of it: ask another member.
+    /// The member applies nothing until it has received a snapshot. The client should use another member.
     Behind,
     /// The request names a protocol that the leader does not have (an older version, perhaps).
     UnknownProtocol(crate::ProtocolName),

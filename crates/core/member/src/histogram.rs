@@ -1,11 +1,10 @@
-//! Histograms of durations, from which dashboards draw percentiles. Only for people to read; nothing is ever decided by it. It does
-//! not know what is measured.
+//! Histograms of durations, from which dashboards draw percentiles. No decision depends on them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The longest time of each size, in microseconds: all bounds that dashboards know, so each histogram can say exactly
-/// how many stayed within its own bounds. There is one more size, for whatever takes longer.
+/// The upper bound of each bucket, in microseconds. The list is the union of the bounds of all exported metrics, so
+/// each metric has exact counts. One more bucket holds all longer durations.
 const LONGEST: [u64; SIZES] = [
     100, 200, 400, 800, 1000, 1600, 2000, 3200, 4000, 5000, 6400, 8000, 10_000, 12_800, 16_000, 25_000, 25_600, 32_000,
     50_000, 51_200, 64_000, 100_000, 102_400, 128_000, 200_000, 204_800, 250_000, 256_000, 400_000, 409_600, 500_000,
@@ -16,7 +15,7 @@ const LONGEST: [u64; SIZES] = [
 
 const SIZES: usize = 54;
 
-/// Durations by size.
+/// Counts of durations by bucket, and their sum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Histogram {
     counts: [u64; SIZES + 1],
@@ -30,20 +29,19 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Something took so long.
+    /// Records one duration.
     pub fn note(&mut self, nanoseconds: u64) {
         self.counts[size(nanoseconds)] += 1;
         self.nanoseconds = self.nanoseconds.saturating_add(nanoseconds);
     }
 
-    /// How many took this long at most. Exact for the longest time of a size; for any other time, those of its size that took
-    /// longer are counted as well.
+    /// The number of durations up to `longest`, which is rounded up to the bound of its bucket.
     #[must_use]
     pub fn within(&self, longest: Duration) -> u64 {
         self.counts[..=size(nanoseconds(longest))].iter().sum()
     }
 
-    /// How many there were.
+    /// The number of recorded durations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
@@ -56,7 +54,7 @@ impl Histogram {
         Histogram { counts, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
     }
 
-    /// The bound of the size that holds this percentile (1 to 100), in microseconds. `None` without durations.
+    /// The bound of the bucket that holds this percentile (1 to 100), in microseconds. `None` without durations.
     /// Durations beyond the last bound count as that bound.
     #[must_use]
     pub fn percentile_microseconds(&self, percent: u64) -> Option<u64> {
@@ -69,7 +67,7 @@ impl Histogram {
         Some(LONGEST[size.min(SIZES - 1)])
     }
 
-    /// How long all of them took together, in seconds.
+    /// The sum of all durations, in seconds.
     #[must_use]
     pub fn seconds(&self) -> f64 {
         Duration::from_nanos(self.nanoseconds).as_secs_f64()
@@ -84,7 +82,7 @@ fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The same, noted and read by several threads.
+/// A [`Histogram`] that several threads can update and read.
 #[derive(Debug)]
 pub struct SharedHistogram {
     counts: [AtomicU64; SIZES + 1],
@@ -98,14 +96,14 @@ impl Default for SharedHistogram {
 }
 
 impl SharedHistogram {
-    /// Something took so long.
+    /// Records one duration.
     pub fn note(&self, took: Duration) {
         let nanoseconds = nanoseconds(took);
         self.counts[size(nanoseconds)].fetch_add(1, Ordering::Relaxed);
         self.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
     }
 
-    /// What was noted so far.
+    /// A copy of the current counts.
     #[must_use]
     pub fn read(&self) -> Histogram {
         let counts = std::array::from_fn(|size| self.counts[size].load(Ordering::Relaxed));
@@ -118,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_duration_counts_in_its_size_and_all_above() {
+    fn each_duration_counts_in_its_bucket_and_all_above() {
         let shared = SharedHistogram::default();
         for microseconds in [0, 100, 101, 200, 3_000_000, 60_000_000] {
             shared.note(Duration::from_micros(microseconds));
@@ -147,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_in_order() {
+    fn bucket_bounds_are_sorted() {
         assert!(LONGEST.is_sorted_by(|one, other| one < other));
     }
 }

@@ -1,35 +1,36 @@
-//! Initial revision of a new ensemble. It may not know how a configuration spells it.
+//! Initial revision of a new ensemble.
 //!
-//! Clients remember the newest revision that they saw, and refuse a server that is behind it. So an ensemble that takes the
-//! place of another one can begin at a revision that is higher than any they saw. Each founder then begins with the same
+//! Clients remember the newest revision that they saw, and refuse a server that is behind it. So an ensemble that
+//! replaces another one can begin at a higher revision. Each *founder* (initial member) then begins with the same
 //! snapshot of an empty state, and every later member gets that state from the leader.
 //!
-//! Invariant: **the founders begin at one revision.** Until the first leader gives the ensemble its number, a founder tells the
-//! *mark* of its revision in its place, and the lower half of the number repeats that of the mark. Members whose halves differ
-//! refuse each other. Members that begin with a restored backup have a mark of its content.
+//! Invariant: **the founders begin at one revision.** Until the first leader chooses the ensemble ID, a founder's
+//! handshake carries a *mark* instead: a constant in the upper 32 bits, and a checksum of the revision in the lower 32.
+//! The ensemble ID keeps that lower half. Members whose lower halves differ refuse each other. Members that begin with
+//! a restored backup derive the mark from its content.
 
 /// The upper half of every mark.
 const MARK: u64 = 0xb391_5e7a << 32;
 const LOWER_HALF: u64 = 0xffff_ffff;
-/// What a founder says in the place of the number of an ensemble that begins at this revision.
+/// The placeholder for the ID of an ensemble that begins at this revision.
 #[must_use]
 pub fn mark(revision: u64) -> u64 {
     MARK | u64::from(crc32c::crc32c(&revision.to_le_bytes()))
 }
 
-/// Whether this stands for the number of an ensemble that has none yet.
+/// Whether `identity` is a mark, and not a final ensemble ID.
 pub fn is_mark(identity: u64) -> bool {
     identity & !LOWER_HALF == MARK
 }
 
-/// The number of an ensemble whose members said `before` until now; `random` is what chance proposes.
+/// Derives the ensemble ID from `random`. If the previous identity `before` is a mark, the ID keeps its lower half.
 pub fn number(before: u64, random: u64) -> u64 {
     let number = if is_mark(before) { random & !LOWER_HALF | before & LOWER_HALF } else { random };
-    // 0 means that there is none.
+    // The ID must be neither a mark nor 0, which means "no ID yet".
     if is_mark(number) { number ^ 1 << 63 } else { number.max(1) }
 }
 
-/// Whether two founders begin at different revisions, by what each says of its ensemble.
+/// Whether the identities of two members show that they begin at different revisions.
 pub fn differ(one: u64, other: u64) -> bool {
     (is_mark(one) || is_mark(other)) && one & LOWER_HALF != other & LOWER_HALF
 }

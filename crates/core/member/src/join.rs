@@ -1,11 +1,14 @@
-//! Requests of members that join by themselves, the leader's answers, and the order of removals when an ensemble shrinks.
-//! It may not know how a request travels: none crosses a connection between members.
+//! Automatic joining: the request, the leader's responses, and the order of removals when an ensemble shrinks.
+//!
+//! These requests do not use the peer connections. A *drill* is a cluster that `recover-majority` has created although
+//! the original cluster still has a quorum. [`crate::numbering`] explains IDs and numbers.
 
 use std::fmt::{self, Display, Formatter};
 
 use crate::MemberAddress;
 
-/// The request of a member with an empty data folder. The member repeats it until it has data. Each request takes at most one step.
+/// The request of a member with an empty data folder. The member repeats it until it has data. Each request takes at
+/// most one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
     /// The ensemble's name.
@@ -41,7 +44,8 @@ impl Display for JoinAnswer {
     }
 }
 
-/// The reason not to ask for now, if the listed members belong to several clusters. Each member is given with its cluster's ID.
+/// The reason to postpone joining, if the listed members belong to several clusters. `listed` pairs each member with
+/// its cluster's ID.
 ///
 /// One of the clusters may be a drill. A member that joined it would acknowledge writes at an address of production.
 #[must_use]
@@ -54,8 +58,8 @@ pub fn cluster_mismatch(listed: &[(String, String)]) -> Option<String> {
     ))
 }
 
-/// The reason for a cluster that `recover-majority` has made to add no member by itself. It `is_drill` if the old cluster had a quorum
-/// then. `rivals` are the members that have one now.
+/// The reason why a cluster from `recover-majority` adds no member automatically. `is_drill` is set if the old cluster
+/// had a quorum at the recovery. `rivals` are the members of the old cluster that have a quorum now.
 #[must_use]
 pub fn drill_refusal(is_drill: bool, rivals: &[String]) -> Option<String> {
     let why = match rivals.first() {
@@ -68,21 +72,21 @@ pub fn drill_refusal(is_drill: bool, rivals: &[String]) -> Option<String> {
     ))
 }
 
-/// A voter, or a learner that is to vote, as a shrinking ensemble sees it.
+/// A voter, or a learner that awaits promotion, as input for [`next_removal`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seat {
     /// The member's ID.
     pub id: u64,
-    /// It has a vote already.
+    /// Whether the member is already a voter.
     pub is_voter: bool,
-    /// It answers.
+    /// Whether the member is reachable.
     pub is_connected: bool,
-    /// It leads.
+    /// Whether the member is the leader.
     pub is_leader: bool,
 }
 
-/// The ID of the member to remove next, until no ID is above `size`. Dead members go first, which keeps the quorum. The leader
-/// goes last, which takes one election.
+/// The ID of the member to remove next, until no ID is above `size`. Dead members go first, which keeps the quorum. The
+/// leader goes last, which takes one election.
 ///
 /// # Errors
 /// No voter would stay, or fewer than `size` members.

@@ -1,9 +1,36 @@
-//! Decisions of one member, as a plain value: events and the present time go in, effects come out.
+//! The decisions of one member, as a plain value: events and the current time go in, and effects come out.
 //!
-//! Here stands what the leader prepares and when a reply may leave, what is forwarded to whom, and which lease has run out. No
-//! thread, socket, file or clock is known here, so the simulator runs the same code. `conclave-node` puts it to work.
+//! A *member* is one server of an *ensemble*, which is a Raft cluster. Raft only orders log entries. [`Member`] adds
+//! the rest: it forwards requests, decides them, expires leases, takes snapshots and repairs damage.
 //!
-//! Two rules are stated here once, for every protocol above:
+//! The member does no I/O. Its caller, the *shell*, passes in each [`Event`] and carries out the [`MemberEffects`].
+//! `conclave-node` is the shell in production, and the simulator runs the same member under faults.
+//!
+//! # Example: a client of a follower writes a key
+//!
+//! 1. The follower gets [`Event::Submit`], and forwards the request to the leader.
+//! 2. The leader *decides* the request: a [`Protocol`] evaluates it against the *working state*, which includes
+//!    uncommitted entries. The result is a reply and a *delta*, a list of row changes.
+//! 3. The leader proposes the delta in a log entry ([`Batch`]), and holds the reply until the commit.
+//! 4. Every member applies the committed delta, and *publishes* the new state to its readers.
+//! 5. The follower delivers the reply once it has applied the entry.
+//!
+//! # Terms
+//!
+//! - A *turn* is one iteration of the event loop, which runs on a *core thread*.
+//! - A *front end* is the part of a protocol that serves client connections.
+//! - A *stream* is a sequence of requests that keep their order, normally those of one connection.
+//! - A *barrier* waits until the local state is recent enough for a linearizable read (Raft's ReadIndex).
+//! - A *touch* is a lease keepalive that the leader does not acknowledge.
+//! - A *lane* is a connection to a peer, either for control messages or for bulk data.
+//! - The *running hash* covers all rows. Members compare it to detect a *diverged* state.
+//! - The *scrub* rereads the member's files in the background to find corruption.
+//! - The *diary* is a member's local record of elections and faults.
+//! - A *founder* is an initial member. The ensemble is *founded* once its first leader has chosen the ensemble ID.
+//! - Operators know a member by its *ID*, and Raft by its *number*: see [`numbering`].
+//! - A *release* is a version of the program, and the *level* is the feature set of all members: see [`release`].
+//!
+//! # Rules for every protocol
 //!
 //! 1. **Replies.** A reply, a refusal included, is sent only when every entry that its evaluation saw
 //!    is committed, and leadership was proven after the evaluation. A member answers its own client only
@@ -11,7 +38,7 @@
 //! 2. **Order.** On one connection, events of revision *r* leave before any reply that saw *r* or later;
 //!    requests of one stream are decided in the order they were submitted, or not at all.
 //!
-//! It may not know any protocol's words. Protocols reach it through [`Protocol`], their decisions.
+//! This crate must not depend on any specific protocol, or on threads, sockets, files or clocks.
 
 mod batch;
 mod change;

@@ -1,5 +1,7 @@
-//! Peer messages beside Raft's: forwarded requests and their responses, hash checks, pings and disk space. It may not know how
-//! messages travel (see `wire` for their bytes).
+//! Messages between members: Raft's, forwarded requests and their responses, hash checks, repair and health reports.
+//!
+//! `wire` has their encoding. A *question* is a query of a protocol's front end to the same front end on another
+//! member, and bypasses the log. Each message uses the control lane or the bulk lane, which are separate connections.
 
 use bytes::Bytes;
 use raft::{Entries, Entry, Envelope, Index, Lane, LogId, Message, Spans};
@@ -16,12 +18,12 @@ impl StreamId {
     pub const NONE: StreamId = StreamId(0);
 }
 
-/// What is left of a lease.
+/// The remaining time of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Remaining {
-    /// Milliseconds until it runs out if nobody keeps it alive.
+    /// Milliseconds until the lease expires without a keepalive.
     pub ttl_milliseconds: u64,
-    /// Its full time to live.
+    /// The granted time to live.
     pub granted_milliseconds: u64,
 }
 
@@ -37,76 +39,77 @@ pub struct Topic {
 /// The result of a question to one other member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerAnswer {
-    /// Its front end has answered.
+    /// The peer's front end has answered.
     Answered(Bytes),
-    /// It runs, but no front end there answers this topic.
+    /// The peer runs, but none of its front ends serves this topic.
     NotServed,
-    /// It is not connected, late or overloaded, or its front end has no answer.
+    /// The peer is disconnected, late or overloaded, or its front end has no answer.
     Silent,
-    /// Its release knows no questions, so it was not asked.
+    /// The peer's release does not support questions, so none was sent.
     TooOld,
 }
 
-/// Questions and answers up to this weight travel with the heartbeats.
+/// Questions and answers up to this many bytes use the control lane.
 const CONTROL_WEIGHT_MAX: usize = 1024;
 
 /// One message between two members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerMessage {
-    /// Consensus.
+    /// A Raft message.
     Raft(Envelope<Batch>),
-    /// A question of a member to the leader.
+    /// A request that a member forwards to the leader.
     Forward {
-        /// The asking member's number for it, unique over its restarts.
+        /// The request's number, unique across the sender's restarts.
         number: u64,
-        /// The term of the leader that is asked: another one has not seen the questions before this.
+        /// The term of the addressed leader. A leader of another term has not seen the preceding requests.
         term: u64,
-        /// The question.
+        /// The request.
         question: LeaderRequest,
     },
-    /// The leader's answer.
+    /// The leader's response to a forwarded request.
     ForwardResponse {
-        /// The number the question came with.
+        /// The request's number.
         number: u64,
-        /// The answer.
+        /// The response.
         outcome: LeaderResponse,
     },
-    /// What the leader's state hashes to after an entry: followers compare.
+    /// The hash of the leader's state after an entry. Followers compare it with their own.
     Digest {
-        /// The entry.
+        /// The index of the entry.
         index: u64,
         /// The running hash over all rows after it.
         hash: u128,
     },
-    /// "Mine hashes to this after the entry, and somebody's does not: what is yours?" Answered by
-    /// [`Compared`](PeerMessage::Compared) by whoever can say.
+    /// Requests the receiver's hash after a mismatch. A receiver that knows its hash at this index responds with
+    /// [`Compared`](PeerMessage::Compared).
     Compare {
-        /// The entry.
+        /// The index of the entry.
         index: u64,
-        /// The asking member's running hash after it.
+        /// The sender's running hash after that entry.
         hash: u128,
     },
-    /// What a member's state hashes to after an entry that another one asked about.
+    /// The response to [`Compare`](PeerMessage::Compare).
     Compared {
-        /// The entry.
+        /// The index of the entry.
         index: u64,
-        /// The answering member's running hash after it.
+        /// The sender's running hash after that entry.
         hash: u128,
     },
-    /// A member needs another state than its own: the leader's, after this entry or a later one.
+    /// Requests a snapshot from the leader, to replace the sender's diverged state.
     WantState {
-        /// The entry behind which the member's own log begins.
+        /// The index after which the sender's log begins. The snapshot must reach at least this index.
         above: u64,
     },
-    /// The disks of all members hold the log up to this entry, so the entries may leave memory. The leader sends it to members that
-    /// know it: see [`crate::release`].
+    /// All members have the log on disk up to this entry, so the entries may be evicted from memory. The leader sends
+    /// this only to releases that support it: see [`crate::release`].
     Held {
-        /// The entry.
+        /// The index of the entry.
         index: u64,
     },
-    /// The leader will propose a delta that takes long to apply. The follower begins with it now.
+    /// The leader will propose a delta that takes long to apply. The follower starts applying it to a branch of its
+    /// state.
     Announce {
-        /// The entry from which on the tables of the delta stay as they are.
+        /// The index after which no other entry changes the delta's tables.
         after: u64,
         /// The delta.
         delta: Bytes,
@@ -116,37 +119,37 @@ pub enum PeerMessage {
         /// As in the announcement.
         after: u64,
     },
-    /// "Are you there?" Answered at once by a [`Pong`](PeerMessage::Pong): how long that takes goes into the diary.
+    /// Measures the round trip for the diary. The receiver responds at once with a [`Pong`](PeerMessage::Pong).
     Ping {
-        /// The asking member's number for it.
+        /// The sender's sequence number.
         number: u64,
     },
-    /// "I am here."
+    /// The response to a [`Ping`](PeerMessage::Ping).
     Pong {
         /// The number of the ping.
         number: u64,
     },
     /// The leader and each follower send this to each other, several times in an election timeout.
     Progress(ProgressReport),
-    /// A follower's sign of life in the lane of its forwarded requests. It has no answer.
+    /// A follower's heartbeat on the bulk lane, which carries its forwarded requests. It has no response.
     BulkPing,
     /// The member's disk is full, or is not any more.
     Space {
-        /// What is left, while it is full.
+        /// The remaining reserve. `None` if the disk is no longer full.
         room: Option<DiskSpace>,
     },
-    /// The member's disk is small.
+    /// The sender's disk is small, which limits the history that the ensemble can keep.
     HistoryRoom {
-        /// The history of all protocols that it takes.
+        /// The bytes of history, over all protocols, that fit on the disk.
         bytes: u64,
     },
     /// A question of a front end to the same front end on another member.
     Question {
-        /// Its kind.
+        /// The kind of the question.
         topic: Topic,
-        /// The asking member's number for it.
+        /// The sender's number for the question.
         number: u64,
-        /// As the front end encoded it.
+        /// The question, as the front end encoded it.
         question: Bytes,
     },
     /// The answer to a [`Question`](PeerMessage::Question).
@@ -158,42 +161,44 @@ pub enum PeerMessage {
         /// The answer.
         answer: PeerAnswer,
     },
-    /// The member should not get the leadership for its priority, or may again.
+    /// Reports whether the sender is unfit to lead. An unfit member does not get the leadership because of its
+    /// priority.
     Unfit {
-        /// Whether it should not.
+        /// `false` withdraws an earlier report.
         is_unfit: bool,
     },
     /// The repair of a log that has lost entries.
     Repair(RepairMessage),
-    /// Signs of life of lease owners that a member heard.
+    /// Lease keepalives that the sender has received from its clients.
     Touch {
         /// The leases.
         leases: Vec<LeaseId>,
     },
 }
 
-/// A message between a member that has lost entries and any of its peers. No term belongs to it.
+/// A message between a member that has lost entries and any of its peers. It is valid in any term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RepairMessage {
     /// Asks for the receiver's [`Inventory`].
     WantInventory,
-    /// The answer to that.
+    /// The response to `WantInventory`.
     Inventory(Inventory),
     /// Asks for entries of one term.
     WantEntries {
-        /// The first one.
+        /// The first requested entry.
         first: LogId,
-        /// The last one that is of use.
+        /// The index of the last requested entry.
         last: Index,
     },
-    /// The first of those entries.
+    /// The response to `WantEntries`: a prefix of the requested entries.
     Entries {
         /// As in the request.
         first: LogId,
-        /// None if the sender cannot read them.
+        /// Empty if the sender cannot read the entries.
         entries: Entries<Batch>,
     },
-    /// Precedes a snapshot, which does not show its history: the first entry that the sender has applied in each recent term.
+    /// The first entry that the sender has applied in each recent term. It precedes a snapshot, which lacks this
+    /// information.
     TermStarts(Vec<LogId>),
 }
 
@@ -210,75 +215,75 @@ pub struct Inventory {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
 pub struct ProgressReport {
-    /// Its wall clock.
+    /// The sender's wall clock.
     pub unix_milliseconds: u64,
     /// The time until its leaky bucket of recent elections is empty.
     pub elections_milliseconds: u64,
-    /// It leads, and a lane from the receiver has been silent for an election timeout.
+    /// The sender leads, and a lane from the receiver has been silent for an election timeout.
     pub misses_receiver: bool,
-    /// It receives or writes data that it cannot acknowledge yet.
+    /// The sender receives or writes data that it cannot acknowledge yet.
     pub is_busy: bool,
-    /// Its log finishes no write.
+    /// The sender's log completes no write.
     pub is_disk_stalled: bool,
-    /// It lacks committed entries for too long to serve clients.
+    /// The sender has lacked committed entries for too long to serve clients.
     pub is_behind: bool,
-    /// It led a short time ago, and its entries reached no quorum.
+    /// The sender has recently stepped down, because its entries reached no quorum.
     pub has_stepped_down: bool,
 }
 
-/// What a member with a full disk has left.
+/// The state of a member's *reserve*: log segments that were allocated in advance for a full disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// Bytes of its log's reserve.
+    /// The remaining bytes of the reserve.
     pub bytes_left: u64,
     /// Bytes that the reserve should have.
     pub reserve_bytes: u64,
-    /// The reserve is used up, and it acknowledges nothing.
+    /// The reserve is used up, so the member acknowledges no entries.
     pub waits: bool,
 }
 
-/// What a member asks the leader for, on behalf of a client.
+/// A request that a member sends to the leader on behalf of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderRequest {
     /// Decide a protocol's request.
     Decide {
-        /// Whose request.
+        /// The protocol of the request.
         protocol: ProtocolId,
-        /// The connection that it came on, by the asking member's number. 0: not told.
+        /// The forwarding member's number for the client connection, or 0 if unknown.
         client: u64,
         /// The stream whose order it keeps: once one of its requests is lost, no later one may be decided.
         stream: StreamId,
-        /// As the protocol encoded it.
+        /// The request, as the protocol encoded it.
         request: Bytes,
     },
-    /// A point in the log not older than the question.
+    /// Get a read index for a linearizable read.
     Barrier,
-    /// The state of a lease.
+    /// Get the remaining time of a lease.
     Lease {
-        /// Which.
+        /// The lease.
         lease: LeaseId,
-        /// Whether its time begins anew.
+        /// Whether to renew the lease first.
         renew: bool,
     },
-    /// Change who belongs to the ensemble.
+    /// Change the membership.
     Change(MembershipChange),
-    /// Use what all members understand by now: an upgrade is over.
+    /// Finish an upgrade: enable the features that all members support.
     FinishUpgrade,
-    /// Hand leadership over.
+    /// Transfer the leadership.
     Lead {
-        /// To whom; `None`: to whoever is best placed.
+        /// The successor. With `None`, the leader chooses one.
         to: Option<NodeId>,
     },
 }
 
 impl LeaderRequest {
-    /// Whether deciding it twice could matter.
+    /// Whether the request may change replicated state, so that repeating it is unsafe.
     pub(crate) fn is_decision(&self) -> bool {
         matches!(self, LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade)
     }
 }
 
-/// The leader's answer to a [`LeaderRequest`].
+/// The leader's response to a [`LeaderRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderResponse {
     /// The request was decided and is committed; it is applied with the entry at `index`.
@@ -306,43 +311,44 @@ pub enum LeaderResponse {
         /// Bytes that the reserve should have.
         reserve_bytes: u64,
     },
-    /// A read may be served by whoever has applied this entry.
+    /// The read index. A member may serve the read once it has applied this entry.
     Barrier {
-        /// The entry.
+        /// The index of the entry.
         index: u64,
     },
-    /// A lease, if it exists.
+    /// The result of a lease request.
     Lease {
-        /// What is left of it.
+        /// The remaining time. `None` if the lease does not exist.
         found: Option<Remaining>,
     },
-    /// The membership was changed, for certain; the change is applied with the entry at `index`.
+    /// The membership change is committed.
     Changed {
-        /// The entry that changed it.
+        /// The index of the entry that holds the change.
         index: u64,
         /// The member that the change is about.
         member: NodeId,
     },
-    /// Leadership is where it was wished to be.
+    /// The leadership transfer is complete, or was not needed.
     Led {
-        /// Who leads.
+        /// The leader.
         by: NodeId,
     },
     /// A change of the membership or of leadership is refused: nothing was changed.
     Refused(Refused),
-    /// The question was not taken: definitely nothing was applied.
+    /// The leader did not accept the request, and applied nothing.
     Declined(Decline),
-    /// A later step of the request was refused like this. The earlier steps stay.
+    /// A later step of the request got this refusal. The earlier steps stay applied.
     Unfinished(Box<LeaderResponse>),
 }
 
 impl LeaderResponse {
-    /// This refusal, for a request of which steps may have been decided.
+    /// Wraps this refusal in `Unfinished` if earlier steps of the request were decided.
     pub(crate) fn after_steps(self, is_begun: bool) -> LeaderResponse {
         if is_begun { LeaderResponse::Unfinished(Box::new(self)) } else { self }
     }
 
-    /// The same for a member before peer protocol 7. Without an answer, its request times out with an unknown outcome.
+    /// Translates the response for a member before peer protocol 7. With `None`, no response is sent, and the request
+    /// times out with an unknown outcome.
     pub(crate) fn for_older_member(self) -> Option<LeaderResponse> {
         match self {
             LeaderResponse::Unfinished(_) => None,
@@ -352,10 +358,10 @@ impl LeaderResponse {
     }
 }
 
-/// Why a question was not taken.
+/// The reason why a forwarded request was not accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decline {
-    /// The member asked is not the leader, or not any more: ask again when another is known.
+    /// The receiver is not the leader. The sender retries when it knows another leader.
     NotLeader,
     /// The leader does not have this protocol.
     UnknownProtocol(ProtocolId),
@@ -373,7 +379,7 @@ pub enum Decline {
 }
 
 impl PeerMessage {
-    /// About how many bytes it holds, for bounds.
+    /// The approximate size in bytes, for the limits of queues.
     #[must_use]
     pub fn weight(&self) -> usize {
         const FIELDS: usize = 64;
@@ -394,7 +400,7 @@ impl PeerMessage {
             }
     }
 
-    /// The way this message takes.
+    /// The lane that carries this message.
     #[must_use]
     pub fn lane(&self) -> Lane {
         match self {

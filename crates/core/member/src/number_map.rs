@@ -1,9 +1,10 @@
-//! A hash map for numbers that members count themselves. It may not know what they name.
+//! A fast hash map for integer keys that members generate themselves.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A map whose hash costs one multiplication for each number of the key. Never use it for keys that a client chooses: they can collide.
+/// A map whose hash costs one multiplication for each number of the key. Never use it for keys that a client chooses:
+/// they can collide.
 pub type NumberMap<K, V> = HashMap<K, V, BuildHasherDefault<NumberHasher>>;
 
 /// The hash of a [`NumberMap`]. It has no random seed.

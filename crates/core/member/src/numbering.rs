@@ -1,21 +1,22 @@
-//! The id of a member, and the number under which consensus knows it. It may not know connections or the log.
+//! A member's *ID*, which operators use, and its *number*, which Raft uses.
 //!
-//! Invariant: **a number belongs to one data folder for ever.** People give the id of a removed member to a new one:
-//! operators and StatefulSets derive it from a machine's name. The ensemble then gives the new member a number of its own,
-//! higher than every number before. So consensus takes the two for two members, and nothing that the old folder says, votes
-//! for or acknowledges can count for the new one.
+//! Invariant: **a number belongs to one data folder for ever.** IDs are reused, because operators and StatefulSets
+//! derive them from a machine's name. The ensemble gives each new member a number above all earlier numbers. So Raft
+//! sees two different members, and no vote or acknowledgement of the old folder counts for the new one.
 //!
-//! The lower 16 bits of a number are the id. The first member with an id has the id itself for its number, unless a higher
-//! number was given before. A member with an empty data folder begins under its id. It hears its number from the first
-//! member that greets it, writes that into its folder and starts again. A member that joins takes another id in the same way,
-//! if the ensemble has added its address under that one.
+//! The lower 16 bits of a number are the ID. For example, the replacement of member 3 gets the number `0x1_0003`. The
+//! first member with an ID has that ID as its number, unless a higher number was assigned before.
+//!
+//! A member with an empty data folder starts with its ID as its number. It learns its real number from the first
+//! handshake of a peer, stores it, and restarts. A joining member adopts another ID in the same way, if the ensemble
+//! has added its address under that ID.
 
 use crate::NodeId;
 
 /// The highest id that a configuration can give.
 pub const ID_MAX: u64 = 0xffff;
 
-/// The id under which people know a member.
+/// The ID of the member with this number.
 #[must_use]
 pub fn id_of(member: NodeId) -> u64 {
     member.0 & ID_MAX

@@ -1,4 +1,4 @@
-//! Options of a member: its identity, timing and limits. It may not know how the settings are spelt in a file.
+//! Options of a member: its identity, timing and limits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,42 +6,41 @@ use std::time::Duration;
 use crate::NodeId;
 use crate::roster::Roster;
 
-/// What a member decides by.
+/// The configuration of a member.
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
     /// The ensemble's name. Members of different ensembles refuse each other.
     pub ensemble: String,
     /// This member; one of `members`.
     pub id: NodeId,
-    /// The members the ensemble starts with, this one included; the same list on all of them. Once there is an
-    /// ensemble, its log says who belongs; then this is only where to look for the others, and what this member says
-    /// of itself.
+    /// The initial members, including this one. All founders have the same list. After the bootstrap, the log defines
+    /// the membership, and this list only supplies addresses to dial and this member's own addresses.
     pub members: Vec<MemberAddress>,
-    /// This member is not one of those that found the ensemble: with an empty disk it waits until it is added.
+    /// This member is not a founder: with an empty disk, it waits until it is added.
     pub join: bool,
     /// Heartbeats and elections.
     pub timing: Timing,
     /// Bounds of every queue, buffer and history.
     pub limits: Limits,
-    /// Committed entries are handed out for a continuous backup.
+    /// Whether the effects include the applied entries, for a continuous backup.
     pub archives: bool,
-    /// The newest version of the peer protocol that it speaks. Only simulations have members with an older one.
+    /// The newest version of the peer protocol that this member supports. Only simulations set an older one.
     pub peer_version: u16,
 }
 
 impl MemberOptions {
-    /// Everybody votes at the start, if this member is there at the start.
+    /// The membership of an empty log: all listed members as voters, or no members if this member joins.
     #[must_use]
     pub fn initial_membership(&self) -> raft::Membership {
         if self.join { raft::Membership::default() } else { Roster::founding(&self.members) }
     }
 
-    /// What this member is told of itself.
+    /// This member's entry in `members`.
     pub(crate) fn own(&self) -> Option<&MemberAddress> {
         self.members.iter().find(|member| member.id == self.id)
     }
 
-    /// The timing as the timer wants it.
+    /// The settings for Raft's timer.
     pub(crate) fn pacing(&self) -> raft::TimerSettings {
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         raft::TimerSettings {
@@ -56,26 +55,26 @@ impl MemberOptions {
 /// One member's addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberAddress {
-    /// Its number, unique in the ensemble and never used again for another member: see [`crate::id_of`].
+    /// The member's number, which the ensemble never reuses: see [`crate::numbering`].
     pub id: NodeId,
-    /// Its name, for people.
+    /// The member's display name.
     pub name: String,
     /// Where its peers reach it: `host:port`.
     pub peer: String,
     /// Where clients reach it, by protocol name: `host:port`.
     pub client: BTreeMap<String, String>,
-    /// How much it is wished for as leader: higher is better, 0 is what everybody has without.
+    /// Leader preference; higher wins. The default is 0.
     pub priority: u8,
 }
 
 /// Heartbeats and elections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a leader lets its followers hear of it.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// The shortest silence after which a follower asks for an election.
+    /// The shortest election timeout.
     pub election_min: Duration,
-    /// The longest such silence; each wait is drawn between the two.
+    /// The longest election timeout. Each timeout is drawn at random between the two.
     pub election_max: Duration,
 }
 
@@ -89,10 +88,11 @@ impl Default for Timing {
     }
 }
 
-/// Bounds. Each has a defined behaviour when it is reached, named beside it.
+/// The limits of a member, each with the behaviour when it is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The memory that the whole process may take, if the operator named it. Nothing enforces it but the other limits, which follow from it.
+    /// The memory budget of the process, if configured. It is enforced only through the other limits, which derive from
+    /// it.
     pub memory_bytes: Option<u64>,
     /// Bytes of one request; a larger one is refused (`Reason::TooLarge`).
     pub request_bytes: usize,
@@ -104,30 +104,32 @@ pub struct Limits {
     pub queue_items: usize,
     /// Bytes of those requests; more are refused (`Reason::Overloaded`).
     pub queue_bytes: usize,
-    /// Bytes that requests, answers and watches of all clients may hold. At the limit, the member stops reading or refuses.
+    /// Bytes that requests, answers and watches of all clients may hold. At the limit, the member stops reading or
+    /// refuses.
     pub client_memory_bytes: usize,
     /// How many protocols have a port on this member. Each has a reserve of `client_memory_bytes`.
     pub served_protocols: usize,
-    /// The [cost](state::Work::cost) of one step of a decision. A decision that costs four times as much runs in the background.
+    /// The [cost](state::Work::cost) of one step of a decision. A decision that costs four times as much runs in the
+    /// background.
     pub step_rows: usize,
     /// Bytes of entries the leader prepared that are not committed yet; at the bound requests wait in the queue.
     pub uncommitted_bytes: usize,
-    /// Entries in flight from which on requests wait for a commit and then share an entry, unless they fill a quarter of one.
+    /// With this many uncommitted entries, requests wait for a commit and then share an entry, unless they fill a
+    /// quarter of one.
     pub entries_in_flight: usize,
     /// Bytes of one entry of the log: a turn's requests beyond it go into further entries.
     pub entry_bytes: usize,
-    /// Bytes of the row changes that one request may make; one that would make more is refused
-    /// (`Reason::TooLarge`). It is far above what a request of `request_bytes` can put; deleting a great many rows
-    /// at once can reach it.
+    /// Bytes of the row changes of one request; more are refused (`Reason::ChangesTooMuch`). The limit is far above
+    /// `request_bytes`, but a deletion of many rows can reach it.
     pub change_bytes: usize,
-    /// Short rows that one turn deletes; each 4 KiB of a row count as one more. The rest goes in the next turns, and no reader sees
-    /// the deletion before its end.
+    /// Short rows that one turn deletes; each 4 KiB of a row count as one more. The rest goes in the next turns, and no
+    /// reader sees the deletion before its end.
     pub deleted_per_turn: usize,
-    /// Bytes that wait for one peer on one lane; beyond it the connection is dropped and made anew.
+    /// Bytes that wait for one peer on one lane; beyond it the member closes the connection and reconnects.
     pub peer_queue_bytes: usize,
     /// Bytes of history (old rows and changes) beyond which the leader compacts the older half.
     pub history_bytes: u64,
-    /// The same for a protocol whose clients read no old revisions. At most `history_bytes` of it count.
+    /// The history limit of a protocol whose clients read no old revisions. It is capped by `history_bytes`.
     pub short_history_bytes: u64,
     /// Bytes of history of all protocols together; beyond it the leader compacts the largest histories.
     pub total_history_bytes: u64,
@@ -137,47 +139,53 @@ pub struct Limits {
     pub history_age: Duration,
     /// Records that each queue of a protocol's decision table keeps; beyond it the oldest one is evicted.
     pub decision_records: usize,
-    /// Bytes of live keys, rows and leases above which people are warned: in the diary, the status and the metrics.
+    /// Bytes of live keys, rows and leases above which the diary, the status and the metrics warn.
     pub quota_soft_bytes: u64,
-    /// Bytes of live keys, rows and leases above which what makes them more is refused (`Reason::OverQuota`).
+    /// Bytes of live keys, rows and leases above which writes that add data are refused (`Reason::OverQuota`).
     pub quota_hard_bytes: u64,
-    /// Bytes that these two quotas add for each row, and again for its lease. Not 0 if the quota follows from `memory_bytes`.
+    /// Bytes that these two quotas add for each row, and again for its lease. Not 0 if the quota follows from
+    /// `memory_bytes`.
     pub quota_row_bytes: u64,
     /// The name of each protocol, and the bytes above which its own growth is refused (`Reason::OverQuota`).
     pub protocol_quotas: &'static [crate::ProtocolQuota],
-    /// Changes waiting in one mailbox; beyond it the watcher is told that its place is lost and reads history. A mailbox
-    /// that is empty takes what one revision brings, however much that is.
+    /// Changes that wait in a watcher's mailbox; after an overflow the watcher catches up from history. An empty
+    /// mailbox accepts all changes of one revision.
     pub mailbox_changes: usize,
     /// Members without a vote; a further one is refused (`Refused::TooManyLearners`).
     pub learners: usize,
-    /// How long all members have to understand the ensemble's next level before a leader raises it by itself. Until then, each can
-    /// go back to the release before.
+    /// How long all members must support the next feature level before the leader raises it automatically. Until then,
+    /// each member can be downgraded.
     pub upgrade_settle: Duration,
-    /// How long a member without data waits for all listed members, before a majority bootstraps an ensemble without the others.
+    /// How long a member without data waits for all listed members, before a majority bootstraps an ensemble without
+    /// the others.
     pub bootstrap_wait: Duration,
     /// No ensemble is bootstrapped before all listed members have answered.
     pub bootstrap_requires_all: bool,
     /// No ensemble is bootstrapped before [`Archived::Checked`](crate::Archived::Checked) allows it.
     pub bootstrap_checks_backup: bool,
-    /// A member with an empty data folder asks the leader to add it: see [`crate::join`]. It implies `bootstrap_requires_all`.
+    /// A member with an empty data folder asks the leader to add it: see [`crate::join`]. It implies
+    /// `bootstrap_requires_all`.
     pub auto_join: bool,
     /// How long a member must leave this leader without an answer, before an empty member with its ID replaces it.
     pub replace_after: Duration,
     /// Bytes of one segment of the log.
     pub segment_bytes: u64,
-    /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written then.
+    /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written
+    /// then.
     pub reserve_segments: usize,
     /// Bytes of log after which the member writes a snapshot and purges the log below it.
     pub snapshot_log_bytes: u64,
-    /// Bytes by which a leader's log may grow beyond that while a member catches up by a snapshot; then it is compacted.
+    /// Bytes by which a leader's log may exceed `snapshot_log_bytes` while a member catches up by a snapshot; then it
+    /// is compacted.
     pub catch_up_log_bytes: u64,
-    /// Bytes of the newest entries that stay in memory, or more while a follower or the state lags. Older ones are read from the disk.
+    /// Bytes of the newest entries that stay in memory, or more while a follower or the state lags. Older ones are read
+    /// from the disk.
     pub log_memory_bytes: u64,
-    /// Bytes a second at which a snapshot is sent to a peer. 0: as fast as it can.
+    /// The rate limit for sending a snapshot to a peer. 0 means no limit.
     pub transfer_bytes_per_second: u64,
-    /// Bytes a second at which the scrub reads. 0: as fast as it can.
+    /// The rate limit of the scrub, which rereads all files to find corruption. 0 means no limit.
     pub scrub_bytes_per_second: u64,
-    /// How long the scrub rests before it reads everything again. Zero: there is no scrub.
+    /// The pause between two rounds of the scrub. Zero disables the scrub.
     pub scrub_interval: Duration,
 }
 
@@ -193,13 +201,13 @@ impl Limits {
         (self.step_rows as u64).saturating_mul(4)
     }
 
-    /// Bytes of one protocol that may be under way to the leader, and as many in entries that are not committed. Another protocol's
-    /// request waits behind these.
+    /// The limit for one protocol's bytes in flight to the leader, and also for its bytes in uncommitted entries. It
+    /// bounds the delay for the requests of other protocols.
     pub(crate) fn protocol_window_bytes(&self) -> usize {
         (self.uncommitted_bytes / 64).max(self.entry_bytes)
     }
 
-    /// What `segment_bytes` must be at least: a segment holds several of the largest entries.
+    /// The minimum of `segment_bytes`: a segment must hold several of the largest entries.
     #[must_use]
     pub fn segment_bytes_min(&self) -> u64 {
         8 * (self.entry_bytes as u64 + self.change_bytes as u64)

@@ -1,4 +1,4 @@
-//! Interface of a protocol: the decisions that the leader calls it for. It may not know sockets, clocks or threads.
+//! The interface through which the leader calls a protocol to decide requests and to expire leases.
 
 use bytes::Bytes;
 use state::{LeaseId, TableId, TableSpec, Transaction};
@@ -9,12 +9,12 @@ use crate::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProtocolId(pub u8);
 
-/// What the leader chose for one request, so that deciding it is a function of state and request alone.
+/// The inputs that the leader chooses for one request, so that the protocol's code is deterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Context {
     /// Fresh for each request, from the member's seeded source: for ids and passwords.
     pub random: u64,
-    /// The member whose client asked.
+    /// The member whose client sent the request.
     pub origin: NodeId,
     /// The leader's term.
     pub term: u64,
@@ -38,11 +38,11 @@ pub enum LeaseRenewal {
     Logged,
     /// Also by a keep-alive that the leader answers.
     Confirmed,
-    /// Also by a touch. The client's member acknowledges it, and a change of the leader can lose it.
+    /// Also by a *touch*: a keepalive that the client's member acknowledges. A leader change can lose it.
     Unconfirmed,
 }
 
-/// How far [`Protocol::step`] came with a request.
+/// The result of one [`Protocol::step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The request is decided, and this is the encoded reply.
@@ -53,8 +53,8 @@ pub enum Step {
 
 /// A protocol's decisions. The leader calls for one request at a time.
 ///
-/// A call that costs far more than its budget is interrupted, and made again on another thread. A call that panics fails its request.
-/// Both drop what the call wrote, so implementations keep no state outside the tables.
+/// A call that costs far more than its budget is interrupted, and repeated on another thread. A call that panics fails
+/// its request. In both cases the call's writes are discarded, so implementations keep no state outside the tables.
 ///
 /// Implementations do no input or output, read no clock and no random source of their own, and answer the
 /// same way on every member and in every version of the program that can lead the same ensemble.
@@ -62,7 +62,7 @@ pub trait Protocol: Send + Sync {
     /// The protocol's number, also the owner of its leases.
     fn id(&self) -> ProtocolId;
 
-    /// The tables it keeps.
+    /// The protocol's tables.
     fn tables(&self) -> &'static [TableSpec];
 
     /// Decides one request against the working state and returns the encoded reply.
@@ -71,33 +71,37 @@ pub trait Protocol: Send + Sync {
     /// even then the answer is an encoded refusal, never a panic.
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes;
 
-    /// Decides a request that need not be atomic, up to [`Transaction::is_spent`]. The leader calls this and not `prepare`; the first
-    /// cursor is empty. Other requests are decided between the steps, but no later one of the same stream.
+    /// Decides a request that need not be atomic, up to [`Transaction::is_spent`]. The leader calls this and not
+    /// `prepare`; the first cursor is empty. Other requests are decided between the steps, but no later one of the same
+    /// stream.
     ///
-    /// The cursor lives in the leader's memory. If the leader changes, the steps so far stay and the outcome is unknown.
+    /// The cursor lives in the leader's memory. If the leader changes, the steps so far stay and the outcome is
+    /// unknown.
     fn step(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8], _cursor: &[u8]) -> Step {
         Step::Done(self.prepare(context, transaction, request))
     }
 
-    /// Whether a request is a small sign of life, such as a heartbeat. It waits behind no data, except that of its own stream.
+    /// Whether a request is a small keepalive or heartbeat. Such a request overtakes all others, except those of its
+    /// own stream.
     fn is_urgent(&self, _request: &[u8]) -> bool {
         false
     }
 
-    /// Whether it writes the tables of other protocols. Its decisions bound their own work, and never run beside another one.
+    /// Whether the protocol writes the tables of other protocols. Such decisions bound their own work, and never run
+    /// concurrently with another decision.
     fn writes_other_tables(&self) -> bool {
         false
     }
 
-    /// Whether a request must be let through though the quota is used up, because clients need it to make room again: to
-    /// open a session, for instance. What it adds must be small and end by itself. Asked only about requests that were
-    /// just prepared.
+    /// Whether a request is exempt from the quota, because clients need it before they can delete data. Opening a
+    /// session is an example. The added data must be small and expire by itself. The leader calls this only after it
+    /// has prepared the request.
     fn is_essential(&self, _request: &[u8]) -> bool {
         false
     }
 
-    /// The tables of a cache that clients must fill before they can delete, such as that of scripts. They may hold 256 KiB beyond a
-    /// full quota.
+    /// The tables of a cache that clients must fill before they can delete, such as that of scripts. They may hold 256
+    /// KiB beyond a full quota.
     fn cache_tables(&self) -> &'static [TableId] {
         &[]
     }
@@ -113,7 +117,7 @@ pub trait Protocol: Send + Sync {
         LeaseRenewal::Unconfirmed
     }
 
-    /// A lease that this protocol owns ran out: deletes what is attached to it and revokes it. Where too much is attached to be
-    /// deleted in one go it deletes a part, grants the lease anew for no time at all, and is asked again soon.
+    /// Deletes the rows of an expired lease of this protocol, and revokes the lease. If the lease has too many rows,
+    /// the call deletes some and grants the lease again with a TTL of zero. The leader then calls again soon.
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId);
 }

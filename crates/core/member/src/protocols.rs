@@ -1,4 +1,4 @@
-//! The protocols of a member, with what each request needs to know of them. It may not know what they decide.
+//! The list of a member's protocols, with a cache of the properties that each request needs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,7 +10,7 @@ use state::TableId;
 use crate::containment::holds;
 use crate::{Limits, Protocol, ProtocolId};
 
-/// A larger request is no sign of life, whatever its protocol says.
+/// A larger request is never urgent, even if [`Protocol::is_urgent`] returns true.
 const URGENT_BYTES: usize = 16 * 1024;
 
 /// A protocol in a message. It is displayed by its name, or by its number if this member does not have it.
@@ -58,7 +58,7 @@ impl Protocols {
         Protocols { known: all.iter().map(known).collect(), has_long_history, all }
     }
 
-    /// Whether a request is a small sign of life: see [`Protocol::is_urgent`]. A panic of the protocol is a no.
+    /// Whether a request is a small keepalive: see [`Protocol::is_urgent`]. A panic of the protocol counts as `false`.
     #[must_use]
     pub fn is_urgent(&self, id: ProtocolId, request: &[u8]) -> bool {
         request.len() <= URGENT_BYTES && self.find(id).is_some_and(|protocol| holds(id, || protocol.is_urgent(request)))

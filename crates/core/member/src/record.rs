@@ -1,5 +1,7 @@
-//! The bytes of one record of the log: a write of the consensus core, or the news that something of it was lost. It
-//! may not know segments or checksums (the log's own), only what stands inside a record.
+//! Encoding of log records. A record holds a write of Raft, or states that acknowledged entries were lost.
+//!
+//! The `log` crate adds segments and checksums. It also stores a small *note* with its durability marks, whose content
+//! is a [`DurableMark`].
 
 use bytes::Bytes;
 use raft::{Ballot, Index, LogId, Ticket, Write};
@@ -10,30 +12,30 @@ use crate::codec::{Reader, Writer};
 const FORMAT: u8 = 1;
 const MISSING: u8 = 2;
 
-/// What a record of the log says.
+/// The content of a log record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Logged {
-    /// What the consensus core had written.
+    /// A write of Raft.
     Write(Write<Batch>),
-    /// This member once acknowledged everything up to here and lost some of it: see [`raft::Recovered::missing`]. Holds
-    /// until its log reaches as far again.
+    /// This member acknowledged all entries up to this one, and then lost some: see [`raft::Recovered::missing`]. The
+    /// record applies until the log reaches that entry again.
     Missing(LogId),
 }
 
-/// What this member promised by all that it wrote, as the note in the log's marks tells it: the newest ballot, and
-/// where the log ended.
+/// A summary of this member's durable writes: its term and vote, and the end of its log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DurableMark {
     /// The newest ballot.
     pub ballot: Ballot,
     /// The last entry of the log.
     pub last: LogId,
-    /// An entry that was committed in its own term, or the place before the first one. Only notes have it, from peer protocol 10 on.
+    /// An entry that was committed in its own term, or the default if none is known. Only notes store it, from peer
+    /// protocol 10 on.
     pub committed: LogId,
 }
 
 impl DurableMark {
-    /// Takes in what comes behind.
+    /// Advances the mark past the next write.
     pub fn add(&mut self, write: &Write<Batch>) {
         if let Some(ballot) = write.ballot {
             self.ballot = ballot;
@@ -42,7 +44,7 @@ impl DurableMark {
         self.last = LogId::new(write.append.last().map_or(write.previous.term, |entry| entry.term), index);
     }
 
-    /// As a note.
+    /// Encodes the mark as a note for the log.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::default();
@@ -54,7 +56,7 @@ impl DurableMark {
         writer.finish().concat()
     }
 
-    /// From a note; `None` if it is none.
+    /// Decodes a note. Returns `None` if the note is invalid.
     #[must_use]
     pub fn decode(note: Bytes) -> Option<DurableMark> {
         let mut reader = Reader::new(note);
@@ -65,7 +67,7 @@ impl DurableMark {
     }
 }
 
-/// Encodes the news that everything up to this entry was once acknowledged, and some of it lost.
+/// Encodes a [`Logged::Missing`] record.
 #[must_use]
 pub fn encode_missing(id: LogId) -> Vec<u8> {
     let mut writer = Writer::default();
@@ -74,7 +76,7 @@ pub fn encode_missing(id: LogId) -> Vec<u8> {
     writer.finish().concat()
 }
 
-/// Decodes a record of any kind. `None` if it is none that any version up to this one wrote.
+/// Decodes a record of any kind. Returns `None` if the record is invalid or has an unknown format.
 #[must_use]
 pub fn decode_logged(bytes: Bytes) -> Option<Logged> {
     if bytes.first() != Some(&MISSING) {
@@ -85,9 +87,10 @@ pub fn decode_logged(bytes: Bytes) -> Option<Logged> {
     reader.end(Logged::Missing(id))
 }
 
-/// Encodes a write as one record or several, each with the part of the write that it holds, in pieces, so that
-/// payloads are lent and not copied. A record holds at most about `bytes_max` of entries, and always at least one. The
-/// ticket is not part of it: it means something only until the next start. Each carries the ballot, if there is one.
+/// Splits a write into records. Returns each part of the write with its encoding, whose buffers share the payloads.
+///
+/// A record takes entries until they reach `bytes_max`. Each record repeats the ballot, if the write has one. The
+/// ticket is not stored, because it has no meaning after a restart.
 #[must_use]
 pub fn encode_records(write: Write<Batch>, bytes_max: usize) -> Vec<(Write<Batch>, Vec<Bytes>)> {
     let mut records = Vec::with_capacity(1);
@@ -134,7 +137,7 @@ fn encode_record(write: &Write<Batch>) -> Vec<Bytes> {
     writer.finish()
 }
 
-/// Decodes a record. `None` if it is none that any version up to this one wrote.
+/// Decodes the record of a write. Returns `None` if the record is invalid or has an unknown format.
 #[must_use]
 pub fn decode_record(bytes: Bytes) -> Option<Write<Batch>> {
     let mut reader = Reader::new(bytes);
@@ -177,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_comes_back_as_it_was() {
+    fn a_write_round_trips() {
         assert_eq!(decode_record(encoded().into()), Some(sample()));
     }
 
@@ -195,7 +198,7 @@ mod tests {
         whole.absorb(write).expect("the write fits an empty log");
         let mut pieces = Recovered::default();
         for (_, record) in records {
-            let piece = decode_record(record.concat().into()).expect("each record stands for itself");
+            let piece = decode_record(record.concat().into()).expect("each record decodes alone");
             pieces.absorb(piece).expect("the pieces follow each other");
         }
         assert_eq!(pieces, whole);

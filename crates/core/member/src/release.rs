@@ -1,10 +1,10 @@
-//! Releases and feature levels. A *release* is a version of the program. The *level* of an ensemble is the set of features that all
-//! its members support. It may not know who runs which release, or when the level is raised.
+//! Releases and feature levels. A *release* is a version of the program. The *level* of an ensemble is the set of
+//! features that all its members support.
 //!
-//! Invariant: **nothing is said or written that a member does not understand.** Members tell each other their release when they
-//! connect. The level stands in the membership, so it is in force from one entry of the log on. A leader raises it only when each
-//! member has said that it understands the next level. Only a founder that never answered is left out.
-//! From then on, older releases are not let in.
+//! Invariant: **nothing is sent or written that a member does not understand.** Members exchange their releases in the
+//! handshake. The level is part of the membership, so it takes effect at one log index. A leader raises it only when
+//! each member has reported support for the next level, except for a founder that never responded. From then on, older
+//! releases are refused.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,34 +16,36 @@ use crate::codec::{Reader, Writer};
 
 /// The first version of the peer protocol, which commit 82c7595 speaks.
 pub const FIRST_VERSION: u16 = 3;
-/// The newest version of the peer protocol. A new one is due when members say or write something that older ones do not
-/// understand.
+/// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
 pub const NEWEST_VERSION: u16 = 10;
-/// From this version on, members repair each other's logs without a leader, and note a committed entry behind their log.
+/// From this version on, members repair each other's logs without a leader, and note a committed entry behind their
+/// log.
 pub(crate) const REPAIR_VERSION: u16 = 10;
-/// From this version on, members understand [questions](crate::PeerMessage::Question) and [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
+/// From this version on, members understand [questions](crate::PeerMessage::Question) and
+/// [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
 pub const QUESTIONS_VERSION: u16 = 9;
 /// From this version on, members understand [`PeerMessage::HistoryRoom`](crate::PeerMessage::HistoryRoom).
 pub(crate) const HISTORY_ROOM_VERSION: u16 = 9;
 /// From this version on, leaders write [decision tables](TableId::decision_table).
 pub const DECISIONS_VERSION: u16 = 8;
-/// From this version on, members understand announced deltas, the connection of a request, and failures after a panic or a step.
+/// From this version on, members understand announced deltas, the connection of a request, and failures after a panic
+/// or a step.
 pub(crate) const BACKGROUND_VERSION: u16 = 7;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
 pub(crate) const HELD_VERSION: u16 = 5;
-/// From this version on, members take rows up to [`state::MAX_LARGE_ROW_BYTES`].
+/// From this version on, members accept rows up to [`state::MAX_LARGE_ROW_BYTES`].
 const LARGE_ROWS_VERSION: u16 = 6;
 /// From this version on, each protocol has its own compaction point.
 const SEPARATE_HISTORIES_VERSION: u16 = 7;
 
-/// What one release of the program understands.
+/// The features that one release of the program supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Its version, for people. The first release does not tell it.
+    /// The program's version, for display. Empty for the first release, which does not send it.
     pub name: String,
     /// The oldest version of the peer protocol that it speaks.
     pub oldest: u16,
-    /// The newest one.
+    /// The newest version of the peer protocol that it speaks.
     pub newest: u16,
     /// The optional tables that it has: see [`TableId::is_optional`].
     pub tables: BTreeSet<TableId>,
@@ -62,19 +64,19 @@ impl Release {
         }
     }
 
-    /// The release that tells nothing of itself.
+    /// The first release, which is assumed for a peer whose handshake names none.
     #[must_use]
     pub fn first() -> Release {
         Release { name: String::new(), oldest: FIRST_VERSION, newest: FIRST_VERSION, tables: BTreeSet::new() }
     }
 
-    /// Whether it has a [late table](TableId::LATE) that is not among these.
+    /// Whether the release has a [late table](TableId::LATE) that is not in `tables`.
     pub(crate) fn has_late_table_beyond(&self, tables: &BTreeSet<TableId>) -> bool {
         self.newest > FIRST_VERSION
             && TableId::LATE.iter().any(|late| self.tables.contains(late) && !tables.contains(late))
     }
 
-    /// Writes what a member tells of its release when it connects.
+    /// Encodes the release for the handshake.
     pub fn write(&self, writer: &mut Writer) {
         writer.u32(self.oldest.into());
         writer.u32(self.newest.into());
@@ -82,7 +84,7 @@ impl Release {
         write_tables(writer, &self.tables);
     }
 
-    /// Reads what [`Release::write`] wrote.
+    /// Decodes the output of [`Release::write`].
     pub fn read(reader: &mut Reader) -> Option<Release> {
         let oldest = reader.u32()?.try_into().ok()?;
         let newest = reader.u32()?.try_into().ok()?;
@@ -90,10 +92,10 @@ impl Release {
     }
 }
 
-/// What all members of an ensemble understand, and may therefore use.
+/// The features that all members of an ensemble support, and may therefore use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureLevel {
-    /// The version of the peer protocol, and with it of all that is written.
+    /// The version of the peer protocol, which also selects the formats on disk.
     pub version: u16,
     /// The optional tables that may hold rows.
     pub tables: BTreeSet<TableId>,
@@ -122,7 +124,7 @@ impl FeatureLevel {
     /// Whether a member of this release can belong to an ensemble of this level.
     ///
     /// # Errors
-    /// What it does not understand, as the end of a sentence about the release.
+    /// The missing feature, as the end of a sentence about the release.
     pub fn check(&self, release: &Release) -> Result<(), String> {
         let Release { oldest, newest, tables, .. } = release;
         if !(*oldest..=*newest).contains(&self.version) {
@@ -168,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_is_refused_for_what_it_does_not_understand() {
+    fn a_release_that_lacks_a_feature_is_refused() {
         let first = Release::first();
         let next = Release { name: "1.0.0".into(), newest: 4, tables: [TableId(0x80)].into(), ..first.clone() };
         let level =

@@ -1,18 +1,18 @@
-//! Replay of the log's records into the persistent state that Raft starts with. It may not know files.
+//! Replay of the log's records into the persistent state that Raft starts with.
 
 use raft::{Entry, Inconsistent, LogId, Membership, Recovered, Write};
 
 use crate::Batch;
 
-/// Folds records, in order, of a log whose beginning may have been given back.
+/// Replays, in order, the records of a log whose oldest segments may have been purged.
 ///
-/// Such a log begins with whatever record its oldest segment begins with. It is read as if it began behind the entry
-/// that this record follows: a guess, true at the latest when the record comes that says where the log begins (its
-/// base), for nothing is given back before that is durable. Until then, older records may speak of places that are
-/// gone: a base before the guess says nothing new, and a cut that reaches back before it only moves the guess.
+/// The *base* is the snapshot after which the log begins. A purged log starts with an arbitrary record, so the replay
+/// first guesses that the base is that record's previous entry. A later record states the real base, because no segment
+/// is purged before such a record is durable. Until then, records may refer to purged entries: a base before the guess
+/// is ignored, and a cut (truncation) before the guess moves the guess back.
 ///
-/// A base before the known one says nothing new either: where a disk was full, the word of a snapshot may stand ahead of
-/// that of an older one.
+/// A base before the known base is also ignored. After a full disk, the record of a newer snapshot may precede that of
+/// an older one.
 #[derive(Clone, Debug)]
 pub struct LogReplay {
     recovered: Recovered<Batch>,
@@ -26,25 +26,25 @@ pub struct LogReplay {
 enum Begin {
     /// No record was read yet.
     Unknown,
-    /// Where the log begins is a guess.
+    /// The base is guessed from a record's previous entry.
     Guessed,
-    /// The log is whole, or said where it begins.
+    /// The log was never purged, or a record has stated the base.
     Known,
 }
 
-/// Why records do not make a log.
+/// The reason why the records do not form a valid log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
-    /// A record does not fit behind the ones before it.
+    /// A record does not continue the preceding records.
     #[error(transparent)]
     Inconsistent(#[from] Inconsistent),
-    /// The log begins in the middle and never says so.
+    /// The first entries are missing, and no record states a base that covers them.
     #[error("the log starts after entry {0}, and the entries before are missing")]
     NoBase(LogId),
 }
 
 impl LogReplay {
-    /// A log of a member that was founded with this membership.
+    /// Starts a replay with the ensemble's initial membership.
     #[must_use]
     pub fn new(initial: Membership) -> LogReplay {
         LogReplay {
@@ -61,10 +61,10 @@ impl LogReplay {
         LogReplay { kept_bytes: usize::try_from(bytes).unwrap_or(usize::MAX), ..self }
     }
 
-    /// Lets the next record take effect.
+    /// Applies the next record.
     ///
     /// # Errors
-    /// It does not fit; nothing was changed.
+    /// The record does not continue the preceding records.
     pub fn add(&mut self, mut write: Write<Batch>) -> Result<(), ReplayError> {
         if self.begin == Begin::Unknown {
             self.begin = if write.previous == LogId::default() { Begin::Known } else { Begin::Guessed };
@@ -90,16 +90,16 @@ impl LogReplay {
         Ok(())
     }
 
-    /// Where the log ends, as far as it was read.
+    /// The last entry replayed so far.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.recovered.last()
     }
 
-    /// What the log held.
+    /// Returns the recovered state.
     ///
     /// # Errors
-    /// The log begins in the middle and never said so.
+    /// [`ReplayError::NoBase`] if the base is still a guess.
     pub fn finish(self) -> Result<Recovered<Batch>, ReplayError> {
         match self.begin {
             Begin::Guessed => Err(ReplayError::NoBase(self.recovered.base.last)),
@@ -107,7 +107,7 @@ impl LogReplay {
         }
     }
 
-    /// Forgets the entries read so far: the log begins behind what this record follows.
+    /// Discards the entries replayed so far, and takes `write.previous` as the base.
     fn start_behind(&mut self, write: &mut Write<Batch>) {
         write.cut = None;
         let membership = std::mem::take(&mut self.recovered.base.membership);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_base_behind_the_word_of_a_newer_one_changes_nothing() {
+    fn an_older_base_after_a_newer_one_is_ignored() {
         let mut fold = LogReplay::new(Membership::of_voters([NodeId(1)]));
         for write in [write(None, 0, 20), write(Some(17), 20, 0), write(Some(12), 20, 3)] {
             fold.add(write).expect("each record follows the one before it");

@@ -1,7 +1,8 @@
-//! First revision and first term of a restored ensemble. It may not know files.
+//! First revision and first term of a restored ensemble.
 //!
-//! A backup cannot tell which revisions were given out after it, by loads or by earlier restores. Only the time orders those histories.
-//! Each member restores by itself, and all must get the same state. So the restore leaves a mark, and the first leader reads the clock.
+//! A restored ensemble must not reuse revisions. A backup does not show which revisions were issued after it, by loads
+//! or by earlier restores, so the first revision derives from the wall clock. Each member restores by itself, and all
+//! must get the same state. So the restore only leaves a mark in the roster, and the first leader reads the clock.
 
 use bytes::Bytes;
 use raft::{Membership, Term};
@@ -13,9 +14,10 @@ use crate::roster::Roster;
 const MARK: &[u8] = b"restored";
 /// 2026-01-01, from which the clock's revisions count.
 const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
-/// More than an ensemble writes on average. Revisions keep to 14 digits until 2057: Lua's `cjson` rounds longer numbers.
+/// More than an ensemble writes on average. Revisions keep to 14 digits until 2057: Lua's `cjson` rounds longer
+/// numbers.
 const REVISIONS_PER_MILLISECOND: u64 = 100;
-/// A wrong clock counts for at most so many revisions.
+/// The most revisions that the clock can add. It limits the effect of a wrong clock.
 const MOST: u64 = 1 << 56;
 /// A wrong clock gives at most this term, which leaves room for protocols whose epochs have 31 bits.
 const TERM_MAX: u64 = 1 << 30;
@@ -33,18 +35,20 @@ pub(crate) fn is_marked(roster: &Roster) -> bool {
     roster.rest == MARK
 }
 
-/// The first revision for a state with this revision and this time of its last change. A later restore gets a higher one.
+/// The first revision for a state with this revision and this time of its last change. A later restore gets a higher
+/// one.
 pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
     let since = |then: u64| {
         let milliseconds = now_unix_milliseconds.saturating_sub(then.max(EPOCH_UNIX_MILLISECONDS));
         milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(MOST)
     };
-    // The second term is for a state that is ahead of the clock.
+    // The argument of `max` covers a state whose revision is ahead of the clock.
     since(EPOCH_UNIX_MILLISECONDS).max(revision.saturating_add(since(changed_unix_milliseconds)))
 }
 
-/// The term before the first election. Some clients refuse a cluster whose term is lower than one that they have seen, as Patroni
-/// does. An ensemble holds less than one election a second, so each restore gets a higher term than all before.
+/// The term before the first election. Some clients refuse a cluster whose term is lower than one that they have seen,
+/// as Patroni does. An ensemble holds less than one election a second, so each restore gets a higher term than all
+/// before.
 #[must_use]
 pub fn first_term(now_unix_milliseconds: u64) -> Term {
     Term((now_unix_milliseconds.saturating_sub(EPOCH_UNIX_MILLISECONDS) / 1000).clamp(1, TERM_MAX))

@@ -1,6 +1,7 @@
-//! Roster of the members: names, addresses, numbers. It travels inside the membership that consensus keeps in its log (its
-//! `notes`), so that it changes together with who votes, in one entry, and there is no second list to disagree with. It may not
-//! know how a change is carried through, or who is connected.
+//! The *roster*: the names, addresses and numbers of the members, and the ensemble's ID and feature level.
+//!
+//! The roster is stored in the `notes` of Raft's membership. So it changes in the same entry as the voters, and the two
+//! cannot disagree. [`crate::numbering`] explains the numbers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,19 +14,19 @@ use crate::codec::{Reader, Writer};
 use crate::initial_revision::is_mark;
 use crate::release::{FIRST_VERSION, FeatureLevel, Release};
 
-/// The format that every release reads, and the one for levels behind the first.
+/// Every release reads `FIRST_FORMAT`. All later feature levels use `FORMAT`.
 const FIRST_FORMAT: u8 = 1;
 const FORMAT: u8 = 2;
 
-/// What the members know of each other.
+/// The replicated description of the ensemble and its members.
 ///
 /// Invariants:
-/// - it names exactly the members of the membership that it travels in (and who left with the last change);
-/// - `last_id` is at least every number that ever belonged to a member, so that none is given twice.
+/// - the roster lists exactly the members of its membership, and the member that the last change removed;
+/// - `last_id` is at least every number that ever belonged to a member, so that none is assigned twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Roster {
-    /// The ensemble's number, chosen at random by its first leader. Until then it is 0, or tells the revision at which the
-    /// founders begin (see `initial_revision`).
+    /// The ensemble ID, chosen at random by the first leader. Until then it is 0, or a mark of
+    /// [`crate::initial_revision`].
     pub identity: u64,
     /// Counts the changes.
     pub version: u64,
@@ -33,36 +34,36 @@ pub struct Roster {
     pub last_id: u64,
     /// The members by their numbers.
     pub members: BTreeMap<NodeId, MemberRecord>,
-    /// Who was removed last: it must still be reached, to be told.
+    /// The member that the last change removed. Its address is needed to notify it of the removal.
     pub leaving: Option<(NodeId, MemberRecord)>,
-    /// What all members understand and may use.
+    /// The features that all members support and may use.
     pub level: FeatureLevel,
-    /// What later releases add. This one keeps it and passes it on, except for the mark of [`crate::restored`].
+    /// Fields of later releases, which this release preserves. It also holds the mark of [`crate::restored`].
     pub rest: Bytes,
 }
 
 /// One member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberRecord {
-    /// Its name, for people.
+    /// The member's display name.
     pub name: String,
     /// Where its peers reach it.
     pub peer: String,
     /// Where clients reach it, by protocol name.
     pub client: BTreeMap<String, String>,
-    /// When it was added, in wall-clock milliseconds since 1970; 0 for those who founded the ensemble.
+    /// When the member was added, in wall-clock milliseconds since 1970; 0 for founders.
     pub added_unix_milliseconds: u64,
-    /// The version of its program when the level was raised last; empty if nobody knew it.
+    /// The member's program version when the level was last raised; empty if unknown.
     pub release: String,
 }
 
 impl Roster {
-    /// The membership of an ensemble that these members found: all of them vote.
+    /// The initial membership of an ensemble, in which all founders vote.
     pub fn founding(founders: &[MemberAddress]) -> Membership {
         Roster::founding_behind(founders, 0)
     }
 
-    /// The same, where numbers up to this one belonged to members of an ensemble before.
+    /// Like [`Roster::founding`], but numbers up to `last_id` count as used by an earlier ensemble.
     pub fn founding_behind(founders: &[MemberAddress], last_id: u64) -> Membership {
         let members = founders.iter().map(|founder| (founder.id, MemberRecord::of(founder, 0))).collect();
         let last_id = founders.iter().map(|founder| founder.id.0).max().unwrap_or(0).max(last_id);
@@ -75,7 +76,7 @@ impl Roster {
         membership
     }
 
-    /// What travels in this membership. Notes that no version up to this one wrote count as none.
+    /// Decodes the roster of a membership. Invalid notes or an unknown format give an empty roster.
     #[must_use]
     pub fn of(membership: &Membership) -> Roster {
         let mut reader = Reader::new(Bytes::copy_from_slice(&membership.notes));
@@ -85,7 +86,7 @@ impl Roster {
     /// Whether this release understands the ensemble that has this membership.
     ///
     /// # Errors
-    /// What it does not understand, as the end of a sentence about the release.
+    /// The missing feature, as the end of a sentence about the release.
     pub fn check(membership: &Membership, release: &Release) -> Result<(), String> {
         match membership.notes.first() {
             Some(format) if *format > FORMAT => {
@@ -110,13 +111,13 @@ impl Roster {
         Membership { notes: roster.encode(), ..membership.clone() }
     }
 
-    /// What is known of this member.
+    /// The record of a current member, or of the member that the last change removed.
     pub fn record(&self, id: NodeId) -> Option<&MemberRecord> {
         let left = || self.leaving.as_ref().filter(|(left, _)| *left == id).map(|(_, record)| record);
         self.members.get(&id).or_else(left)
     }
 
-    /// All names, of those who left with the last change too.
+    /// The names of all members, including the member that the last change removed.
     pub fn names(&self) -> BTreeMap<NodeId, String> {
         let left = self.leaving.iter().map(|(id, record)| (id, record));
         self.members.iter().chain(left).map(|(&id, record)| (id, record.name.clone())).collect()
@@ -189,7 +190,7 @@ fn read_records(reader: &mut Reader) -> Option<Vec<(NodeId, MemberRecord)>> {
 }
 
 impl MemberRecord {
-    /// What is known of a member by its configuration.
+    /// Creates the record for a member's name and addresses.
     #[must_use]
     pub fn of(member: &MemberAddress, added_unix_milliseconds: u64) -> MemberRecord {
         let name = member.name.clone();
@@ -198,7 +199,7 @@ impl MemberRecord {
         MemberRecord { name, peer, client, added_unix_milliseconds, release: String::new() }
     }
 
-    /// The record as the address that it holds.
+    /// Combines the record with the member's number and priority.
     pub fn address(&self, id: NodeId, membership: &Membership) -> MemberAddress {
         MemberAddress {
             id,
@@ -210,14 +211,14 @@ impl MemberRecord {
     }
 }
 
-/// Everybody who belongs to the ensemble after one entry of its log; the same on all members that applied it.
+/// The members of the ensemble at one log index. The list is the same on all members that applied that entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// The ensemble's number, chosen at random when it was founded; 0 before its first leader said so.
+    /// The ensemble ID; 0 until the first leader has chosen it.
     pub ensemble_id: u64,
     /// Counts the changes of the membership.
     pub version: u64,
-    /// A change of voters is half way: both the old and the new ones decide.
+    /// Whether the ensemble is in joint consensus.
     pub changing: bool,
     /// The members, in the order of their ids.
     pub list: Vec<MemberEntry>,
@@ -228,18 +229,18 @@ pub struct Members {
 pub struct MemberEntry {
     /// Its id, name, addresses and priority.
     pub address: MemberAddress,
-    /// It has a vote; else it is a learner.
+    /// Whether the member is a voter, and not a learner.
     pub voter: bool,
-    /// It is a learner and becomes a voter by itself as soon as it is caught up.
+    /// Whether the member is a learner that is promoted automatically once it has caught up.
     pub promoting: bool,
-    /// When it was added, in wall-clock milliseconds since 1970; 0 for those who founded the ensemble.
+    /// When the member was added, in wall-clock milliseconds since 1970; 0 for founders.
     pub added_unix_milliseconds: u64,
-    /// The version of its program when the level rose last; empty if nobody knew it.
+    /// The member's program version when the level was last raised; empty if unknown.
     pub release: String,
 }
 
 impl Members {
-    /// Who belongs by this membership.
+    /// Lists the members of this membership.
     pub fn of(membership: &Membership) -> Members {
         let roster = Roster::of(membership);
         let entry = |id: NodeId| {
@@ -290,21 +291,21 @@ mod tests {
     }
 
     #[test]
-    fn a_founding_membership_names_everybody_and_all_of_them_vote() {
+    fn all_founders_are_listed_as_voters() {
         let members = Members::of(&Roster::founding(&founders()));
         assert_eq!(members.list.iter().map(|entry| entry.address.clone()).collect::<Vec<_>>(), founders());
         assert!(members.list.iter().all(|entry| entry.voter && !entry.promoting));
     }
 
     #[test]
-    fn a_roster_comes_back_as_it_was_and_no_damage_to_it_panics() {
+    fn a_roster_round_trips_and_damage_never_panics() {
         let mut membership = Roster::founding(&founders());
         let mut roster = Roster::of(&membership);
         assert_eq!(roster.last_id, 5);
         roster.leaving = roster.members.remove(&NodeId(1)).map(|record| (NodeId(1), record));
         membership.notes = roster.encode();
         assert_eq!(Roster::of(&membership), roster);
-        // The next format tells more, and keeps what still later ones add.
+        // The second format adds the level and the releases, and preserves the fields of later releases.
         let first = membership.notes.clone();
         roster.level = FeatureLevel { version: 4, tables: [state::TableId(0x80)].into() };
         roster.members.get_mut(&NodeId(2)).expect("it is a member").release = "0.2.0".to_owned();

@@ -1,4 +1,4 @@
-//! Status of a member, for people, metrics and probes. It may not know how it is printed.
+//! Status of a member, for operators, metrics and probes.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Histogram, NodeId, ProtocolId};
 
-/// A snapshot of the member's standing, replaced whole whenever something changed.
+/// A member's status at one moment. Each report replaces the previous one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// This member.
@@ -20,13 +20,14 @@ pub struct Status {
     pub peer_version: u16,
     /// This member has [late tables](state::TableId::LATE) that only the end of an upgrade enables.
     pub awaits_tables: bool,
-    /// Why an upgrade cannot be finished by this member if it leads; none if all members use what all of them understand, or can.
+    /// The reason why this member, as leader, could not finish an upgrade. `None` if nothing prevents it.
     pub upgrade_waits: Option<String>,
-    /// What it is at present.
+    /// This member's role.
     pub role: MemberRole,
-    /// Its term.
+    /// This member's term.
     pub term: u64,
-    /// The leader of that term. `None` also while this member cannot serve current data: front ends then send clients elsewhere.
+    /// The leader of that term. `None` also while this member cannot serve current data: front ends then send clients
+    /// elsewhere.
     pub leader: Option<NodeId>,
     /// Entries up to here are committed, as far as this member knows.
     pub commit: u64,
@@ -40,35 +41,36 @@ pub struct Status {
     pub hash_at: (u64, u128),
     /// Bytes of live keys, rows and leases.
     pub state_bytes: u64,
-    /// `quota.soft_bytes`: above it people are warned.
+    /// `quota.soft_bytes`: above it the member warns.
     pub quota_soft_bytes: u64,
-    /// `quota.hard_bytes`: above it what makes the state grow is refused.
+    /// `quota.hard_bytes`: above it writes that add data are refused.
     pub quota_hard_bytes: u64,
-    /// The part of `state_bytes` that each protocol holds, without [`Limits::quota_row_bytes`](crate::Limits::quota_row_bytes).
+    /// The part of `state_bytes` that each protocol holds, without
+    /// [`Limits::quota_row_bytes`](crate::Limits::quota_row_bytes).
     pub usage: crate::Usage,
     /// All members, in the order of their ids.
     pub members: Vec<MemberStatus>,
     /// Changes of role, term or leader, the newest last; bounded.
     pub changes: Vec<RoleChange>,
-    /// Snapshots on their way from and to this member, in the order of the peers' ids.
+    /// The running snapshot transfers from and to this member, in the order of the peers' IDs.
     pub transfers: Vec<SnapshotTransferStatus>,
-    /// What the scrub read and found.
+    /// The results of the scrub, which rereads all files to find corruption.
     pub scrub: ScrubStatus,
-    /// How the continuous backup gets on, if this member keeps one.
+    /// The progress of the continuous backup, if this member keeps one.
     pub backup: Option<BackupStatus>,
     /// Bytes of the log's entries in memory.
     pub log_memory_bytes: u64,
-    /// What its files take, once that is measured.
+    /// The disk usage, once it has been measured.
     pub disk: Option<DiskUsage>,
-    /// Its disk is full.
+    /// Set while this member's disk is full.
     pub shortage: Option<ShortageStatus>,
-    /// Its rows were found not to be the leader's: it serves nobody until it has got others.
+    /// This member's state has diverged. It serves no clients until the state is replaced.
     pub diverged: bool,
     /// Acknowledged writes that the cluster may lack.
     pub loss: Option<DataLoss>,
-    /// How much longer elections wait because members stood still of late, in milliseconds.
+    /// The time that is added to the election timeout because members have recently stalled.
     pub election_allowance_milliseconds: u64,
-    /// What keeps this member from reaching a leader, if it knows: a peer's refusal, or the wait before a bootstrap.
+    /// The known reason why this member reaches no leader: a peer's refusal, or the wait before a bootstrap.
     pub obstacle: Option<String>,
     /// The reason why `leader` is `None` although a member leads, as a sentence.
     pub stall: Option<String>,
@@ -76,18 +78,19 @@ pub struct Status {
     pub findings: Vec<Finding>,
     /// A leader is known and this member is not far behind it, so reads can be answered.
     pub can_read: bool,
-    /// This member knows a leader that reaches a majority, and no majority has full or stalled disks that nothing can be written to,
-    /// so writes can be committed.
+    /// Writes can commit: this member knows a leader that reaches a majority, and full or stalled disks do not block
+    /// the quorum.
     pub can_commit: bool,
-    /// Leases that ran out here as leader since the start, by whose they were.
+    /// The number of leases that this member has expired as leader since its start, by protocol.
     pub expired: BTreeMap<ProtocolId, u64>,
-    /// What each protocol's decisions cost here as leader since the start.
+    /// The cost of each protocol's decisions on this member since its start.
     pub work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Counters since the start.
     pub counters: Counters,
 }
 
-/// Acknowledged writes that the cluster may lack, by the indexes of their entries. Its text names them, and gives the next step.
+/// Acknowledged writes that the cluster may lack, by the indexes of their entries. Its text names them, and gives the
+/// next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLoss {
     /// This member's disk has lost these entries, and no connected member has them.
@@ -139,36 +142,36 @@ pub struct Finding {
 /// The kinds of a [`Finding`]. The observer is the member whose status has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FindingKind {
-    /// The observer's entries do not reach it.
+    /// The observer's entries do not reach the member.
     GetsNoEntries,
-    /// Its forwarded requests do not reach the observer.
+    /// The member's forwarded requests do not reach the observer.
     SendsNoRequests,
-    /// Its log finishes no write.
+    /// The member's log completes no write.
     DiskStalled,
-    /// It lacks committed entries for too long to serve clients.
+    /// The member has lacked committed entries for too long to serve clients.
     Behind,
-    /// It has lost entries that it had acknowledged.
+    /// The member has lost entries that it had acknowledged.
     LostEntries,
-    /// A peer knows it with another data folder, and refuses it for good.
+    /// A peer knows the member with another data folder, and refuses it permanently.
     FolderRefused {
         /// That peer.
         by: NodeId,
     },
-    /// Its wall clock differs from the observer's.
+    /// The member's wall clock differs from the observer's.
     ClockSkew {
-        /// Negative if it is behind.
+        /// Negative if the member's clock is behind.
         ahead_seconds: i64,
     },
-    /// It sees one election after another.
+    /// The member has seen many elections in a short time.
     FrequentElections,
 }
 
-/// What one protocol's decisions cost a leader.
+/// The cost of one protocol's decisions on a leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProtocolWork {
     /// Their counted work: see [`state::Work::cost`].
     pub cost: u64,
-    /// Steps after which a request went on.
+    /// Steps that did not finish their request.
     pub steps: u64,
     /// Decisions that ran in the background.
     pub background: u64,
@@ -208,18 +211,18 @@ impl Status {
     }
 }
 
-/// A snapshot on its way.
+/// The progress of a snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotTransferStatus {
-    /// From or to whom.
+    /// The other member of the transfer.
     pub peer: NodeId,
-    /// It is sent from this member.
+    /// Whether this member is the sender.
     pub sending: bool,
-    /// Bytes that are across.
+    /// The bytes transferred so far.
     pub bytes: u64,
-    /// Its length in bytes.
+    /// The size of the snapshot in bytes.
     pub total: u64,
-    /// How often it went on after its connection had broken.
+    /// How often the transfer resumed after a broken connection.
     pub resumed: u64,
 }
 
@@ -250,22 +253,22 @@ pub struct ShortageStatus {
     pub bytes_left: u64,
     /// Bytes that the reserve should have.
     pub reserve_bytes: u64,
-    /// The reserve is used up: it acknowledges nothing until there is room.
+    /// The reserve is used up, so the member acknowledges no entries until space is free.
     pub waits: bool,
-    /// What the system said.
+    /// The operating system's error message.
     pub why: String,
 }
 
-/// How a continuous backup gets on.
+/// The progress of a continuous backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupStatus {
-    /// It reaches up to this entry; 0 before anything was put there since the start.
+    /// The last index that the backup covers; 0 until the first upload since the member's start.
     pub reached: u64,
-    /// When it reached that, in wall-clock milliseconds since 1970.
+    /// When the backup reached that index, in wall-clock milliseconds since 1970.
     pub unix_milliseconds: u64,
-    /// Whole states that were put there since the start.
+    /// Full copies of the state that were stored since the start.
     pub snapshots: u64,
-    /// Bytes that were put there since the start.
+    /// Bytes that were stored since the start.
     pub bytes: u64,
     /// Attempts that failed since the start.
     pub failures: u64,
@@ -273,10 +276,10 @@ pub struct BackupStatus {
     pub failing: Option<String>,
 }
 
-/// What the scrub read and found since the start.
+/// The results of the scrub since the member's start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScrubStatus {
-    /// How often everything was read.
+    /// Completed passes over all files.
     pub rounds: u64,
     /// Bytes that were read in all.
     pub bytes: u64,
@@ -286,18 +289,18 @@ pub struct ScrubStatus {
     pub last_unix_milliseconds: u64,
     /// Files that were found damaged.
     pub found: u64,
-    /// Damaged segments that were let go since.
+    /// Damaged segments that have since been removed from the log.
     pub healed: u64,
     /// Segments that are damaged at present, with file and offset.
     pub damaged: Vec<String>,
 }
 
-/// What a member is in its term.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRole {
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks whether an election could be won.
+    /// Runs a pre-vote.
     PreCandidate,
     /// Stands for election.
     Candidate,
@@ -334,18 +337,18 @@ pub struct MemberStatus {
     pub client: BTreeMap<String, String>,
     /// Whether it has a vote.
     pub voter: bool,
-    /// How much it is wished for as leader.
+    /// Leader preference; higher wins.
     pub priority: u8,
-    /// Whether a connection to it stands (always true for this member itself).
+    /// Whether the member is connected. Always true for the reporting member.
     pub connected: bool,
-    /// The last entry it is known to hold; only a leader knows.
+    /// The member's match index. Only a leader knows it.
     pub matched: Option<u64>,
-    /// How long it took to answer when it was asked whether it is there.
+    /// The round-trip times of pings to the member.
     pub round_trips: Histogram,
-    /// Its disk is full, as far as it has told this member.
+    /// Whether the member has reported a full disk.
     pub disk_full: bool,
-    /// The version of its program and the newest peer protocol that it speaks, while a connection to it stands. The first release
-    /// does not tell its version.
+    /// The program version and the newest peer protocol of a connected member. The first release sends no program
+    /// version.
     pub release: Option<(String, u16)>,
 }
 
@@ -354,17 +357,17 @@ pub struct MemberStatus {
 pub struct RoleChange {
     /// When, in wall-clock milliseconds since 1970.
     pub unix_milliseconds: u64,
-    /// What this member was from then on.
+    /// The new role.
     pub role: MemberRole,
-    /// In which term.
+    /// The new term.
     pub term: u64,
-    /// Under which leader.
+    /// The new leader, if known.
     pub leader: Option<NodeId>,
-    /// Why, in plain words and numbers.
+    /// The cause, as text.
     pub cause: String,
 }
 
-/// What this member did since it started.
+/// Counters since this member's start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Requests decided here as leader.
@@ -375,7 +378,7 @@ pub struct Counters {
     pub forwarded: u64,
     /// Linearizable reads answered.
     pub barriers: u64,
-    /// Turns for a heartbeat that came later than the next was due, as leader.
+    /// Heartbeats that this leader sent more than one interval late.
     pub late_heartbeats: u64,
     /// Comparisons of this member's state with the leader's.
     pub digests: u64,
@@ -383,9 +386,9 @@ pub struct Counters {
     pub healed: u64,
     /// Requests that failed.
     pub failed: u64,
-    /// Requests that the quota stood against, refused here as leader.
+    /// Requests that this leader refused because of the quota.
     pub over_quota: u64,
-    /// Requests that a full disk stood against, refused here as leader.
+    /// Requests that this leader refused because of a full disk.
     pub no_space: u64,
     /// Changes of leader seen.
     pub leader_changes: u64,

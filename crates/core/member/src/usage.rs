@@ -1,4 +1,4 @@
-//! Quota usage of each protocol, and its limit. It knows bytes, and nothing of what they are for.
+//! Quota usage and quota limits of each protocol.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use state::{History, State, TableSpec};
 
 use crate::{Limits, Protocol, ProtocolId};
 
-/// Each protocol may hold this part of `quota.hard_bytes`, however much the others hold.
+/// Each protocol may hold `quota.hard_bytes` divided by this value, even if the other protocols have filled the quota.
 const RESERVES_PER_QUOTA: u64 = 16;
 
-/// What the configuration says of one protocol's data.
+/// The configured quota of one protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProtocolQuota {
     /// The protocol.
@@ -40,7 +40,7 @@ pub struct ProtocolUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Usage(pub Vec<ProtocolUsage>);
 
-/// The details of [`Reason::OverQuota`](crate::Reason::OverQuota), as the member that asked knows them.
+/// The details of [`Reason::OverQuota`](crate::Reason::OverQuota), which the client's member fills in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuotaRefusal {
     /// The protocol of the request.
@@ -54,7 +54,7 @@ pub struct QuotaRefusal {
 }
 
 impl QuotaRefusal {
-    /// What to raise for more room.
+    /// Names the setting that the operator should raise.
     pub(crate) fn remedy(&self) -> String {
         match self.row_bytes {
             0 => "the quota".to_owned(),
@@ -107,7 +107,8 @@ impl Limits {
         state.bytes() + self.row_overhead(state, state.specs())
     }
 
-    /// What `quota.hard_bytes` adds to the size of these tables. Tiny rows take many times their size in memory.
+    /// The bytes that `quota.hard_bytes` counts on top of these tables' size. Tiny rows take many times their size in
+    /// memory.
     #[must_use]
     pub fn row_overhead(&self, state: &State, tables: &[TableSpec]) -> u64 {
         if self.quota_row_bytes == 0 {

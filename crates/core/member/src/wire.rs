@@ -1,8 +1,8 @@
-//! Wire format of peer messages. It may not know connections.
+//! Wire format of peer messages.
 //!
-//! A frame is its length (4), the CRC-32C of its content (4) and the content; lengths and numbers are
-//! little-endian. The content starts with the kind of message; a message of consensus goes on with the number of its
-//! group. An ensemble has one group, and a message of any other is refused.
+//! A frame is the content's length (4 bytes), its CRC-32C (4 bytes) and the content. Numbers are little-endian. The
+//! content starts with the kind of message. A Raft message continues with the number of its Raft group. An ensemble has
+//! one group, and a message of any other group is refused.
 
 mod progress;
 mod repair;
@@ -25,26 +25,26 @@ pub const FRAME_HEADER_BYTES: usize = 8;
 /// Why a peer's bytes are not a frame. The connection they came on is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadFrame {
-    /// It announces more than is taken.
+    /// The length in the header exceeds the limit.
     #[error("a frame of {bytes} bytes is announced, the limit is {limit}")]
     TooLong {
-        /// What it announces.
+        /// The length in the header.
         bytes: usize,
-        /// What is taken.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// Its bytes changed under way, or are none of ours.
+    /// The frame was corrupted in transit, or the sender speaks another protocol.
     #[error("checksum mismatch in a frame of a peer")]
     Checksum,
-    /// It is whole, and says what this version does not know.
+    /// The checksum matches, but this version cannot decode the message.
     #[error("unsupported peer message")]
     Content,
-    /// It is of a consensus group that this version does not have.
+    /// The message belongs to an unknown Raft group.
     #[error("peer message of unknown consensus group {0}")]
     Group(u32),
 }
 
-/// Puts a message into a frame, in parts, so that payloads are lent and not copied.
+/// Encodes a message as a frame. The result is a list of buffers, so that large payloads are not copied.
 #[must_use]
 pub fn encode_frame(message: &PeerMessage) -> Vec<Bytes> {
     let mut writer = Writer::default();
@@ -65,12 +65,12 @@ pub fn encode_frame(message: &PeerMessage) -> Vec<Bytes> {
     parts
 }
 
-/// A frame that says nothing but that its sender is there.
+/// An empty frame, which is the keepalive of a connection.
 pub fn ping_frame() -> [u8; FRAME_HEADER_BYTES] {
     [0; FRAME_HEADER_BYTES]
 }
 
-/// Takes the next message out of what was received, if it is there whole.
+/// Removes the next frame from `received`, and decodes it. Returns `None` while the frame is incomplete.
 ///
 /// # Errors
 /// [`BadFrame`]: nothing that comes after it on this connection can be understood.
@@ -99,17 +99,17 @@ pub fn decode_frame(received: &mut BytesMut, limit: usize) -> Result<Option<Peer
     message.map(Some).ok_or(BadFrame::Content)
 }
 
-/// Removes the signs of life at the start of the bytes.
+/// Removes the keepalive frames at the start of `received`.
 pub fn skip_pings(received: &mut BytesMut) {
     while received.starts_with(&ping_frame()) {
         received.advance(FRAME_HEADER_BYTES);
     }
 }
 
-/// The kind of a message of consensus.
+/// The kind byte of a Raft message.
 const CONSENSUS: u8 = 1;
 
-/// The group that a message is of, if it is one of consensus.
+/// The group of a Raft message, or `None` for another message.
 fn group_of(content: &[u8]) -> Option<u32> {
     let (kind, mut rest) = content.split_first()?;
     (*kind == CONSENSUS && rest.len() >= size_of::<u32>()).then(|| rest.get_u32_le())
@@ -221,7 +221,7 @@ fn write_hash(writer: &mut Writer, kind: u8, index: u64, hash: u128) {
 fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
     Some(match reader.u8()? {
         CONSENSUS => {
-            // Looked at before.
+            // Skip the group, which `decode_frame` has checked.
             reader.u32()?;
             PeerMessage::Raft(read_envelope(reader)?)
         }
@@ -503,7 +503,7 @@ fn write_outcome(writer: &mut Writer, outcome: &LeaderResponse) {
     }
 }
 
-/// The kind of an outcome that holds another one, which is not of this kind.
+/// The kind byte of [`LeaderResponse::Unfinished`]. It wraps another response, and cannot be nested.
 const UNFINISHED: u8 = 14;
 
 fn read_outcome(reader: &mut Reader) -> Option<LeaderResponse> {

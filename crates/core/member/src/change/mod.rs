@@ -1,5 +1,6 @@
-//! Membership changes: the requests, their refusals, and the resulting membership. Pure: it may not know who leads, who is
-//! connected, or how a change travels.
+//! Membership changes: the requests, their refusals, and the resulting membership.
+//!
+//! This module does not depend on leadership or connections. `member::membership` carries out the changes.
 
 mod refused;
 mod target;
@@ -13,38 +14,38 @@ pub(crate) use self::target::{ChangeContext, founded, target};
 use crate::codec::{Reader, Writer};
 use crate::{MemberAddress, NodeId};
 
-/// A change of the membership. One at a time; each is decided by the leader, wherever it was asked for.
+/// A change of the membership. Any member accepts the request, and the leader decides one change at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MembershipChange {
-    /// Add a member. It comes in as a learner; unless it is to stay one, it becomes a voter by itself as soon as it
-    /// is caught up.
+    /// Adds a member as a learner. Unless `learner` is set, the leader promotes it as soon as it has caught up.
     Add {
-        /// Its name and addresses. Id 0: the leader chooses the next one.
+        /// The new member's name and addresses. If the ID is 0, the leader chooses the next free ID.
         member: MemberAddress,
-        /// It stays a learner until somebody promotes it.
+        /// Whether the member stays a learner until an operator promotes it.
         learner: bool,
     },
-    /// Make a learner a voter, if it is caught up.
+    /// Makes a learner a voter, if it has caught up.
     Promote {
-        /// Which.
+        /// The learner to promote.
         id: NodeId,
     },
-    /// Remove a member, whatever it is: the leader itself hands over first.
+    /// Removes a voter or a learner. Removing the leader includes a leadership transfer.
     Remove {
-        /// Which.
+        /// The member to remove.
         id: NodeId,
     },
-    /// Change what is known of a member. What is `None` stays.
+    /// Changes a member's name, addresses or priority. A field that is `None` keeps its value.
     Update {
-        /// Which.
+        /// The member to update.
         id: NodeId,
-        /// Its name.
+        /// The new name.
         name: Option<String>,
-        /// Where its peers reach it.
+        /// The new peer address.
         peer: Option<String>,
-        /// Where clients reach it, for the protocols named; the others stay. An empty address removes the protocol's.
+        /// New client addresses, by protocol name. An empty address removes the entry. Other protocols keep their
+        /// addresses.
         client: BTreeMap<String, String>,
-        /// How much it is wished for as leader.
+        /// Leader preference; higher wins.
         priority: Option<u8>,
     },
 }

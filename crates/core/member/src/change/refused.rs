@@ -1,4 +1,4 @@
-//! Refusals of a membership change, in a form that protocols can translate. Nothing was changed then.
+//! Refusals of a membership change, as a type that protocols translate into their own errors.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -8,18 +8,18 @@ use crate::NodeId;
 use crate::codec::{Reader, Writer};
 use crate::numbering::id_of;
 
-/// Why a change of the membership, or a hand-over of leadership, is refused. Nothing was changed.
+/// The reason why a membership change or a leadership transfer is refused. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refused {
     /// There is no such member.
     Unknown(NodeId),
     /// A member with this id exists already.
     Exists(NodeId),
-    /// The id belonged to a member before. Only leaders of older versions refuse that.
+    /// The ID belonged to an earlier member, and the ensemble has an older release that cannot reuse IDs.
     IdUsed {
-        /// The id asked for.
+        /// The requested ID.
         id: NodeId,
-        /// The least one that is free.
+        /// The lowest ID that is allowed.
         least: u64,
     },
     /// Another member has this name.
@@ -30,37 +30,37 @@ pub enum Refused {
     NotALearner(NodeId),
     /// The learner does not have the whole log yet.
     NotCaughtUp(NodeId),
-    /// There are as many learners as there may be.
+    /// The number of learners is at its limit.
     TooManyLearners {
         /// `limits.learners`.
         limit: u64,
     },
-    /// There are as many voters as there may be.
+    /// The number of voters is at its limit.
     TooManyVoters {
         /// The limit.
         limit: u64,
     },
-    /// It is the only voter.
+    /// The member is the only voter.
     LastVoter(NodeId),
-    /// Too few of the voters that there would be are alive and caught up: nothing could be committed.
+    /// Too few of the new voters are alive and caught up to commit an entry.
     WouldLoseQuorum {
-        /// How many are.
+        /// The number of new voters that are alive and caught up.
         healthy: u64,
-        /// How many it takes.
+        /// The size of the new quorum.
         needed: u64,
     },
-    /// Another change is not through yet.
+    /// Another membership change is in progress.
     ChangeInFlight,
-    /// Nobody can take over: no other voter is in contact, or not this one.
+    /// The requested successor is not a reachable voter. With `None`, no other voter is reachable.
     NoSuccessor(Option<NodeId>),
     /// The successor did not take over in time.
     TransferTimedOut(NodeId),
-    /// What was asked for makes no sense, in words.
+    /// The request is invalid, for this reason.
     Invalid(String),
 }
 
 impl Refused {
-    /// What the core's refusal means to whoever asked; `None` if he is to ask again soon, or somebody else.
+    /// Translates Raft's refusal. `None` means that the requester should retry, perhaps at another leader.
     pub(crate) fn of(refusal: RaftRefusal) -> Option<Refused> {
         Some(match refusal {
             RaftRefusal::NotLeader { .. }

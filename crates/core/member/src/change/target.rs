@@ -1,4 +1,6 @@
-//! From a change to the membership that it leads to, or to the reason why not.
+//! Validates a membership change, and computes the *target*: the membership after the change.
+//!
+//! [`crate::numbering`] explains the difference between a member's ID and its number.
 
 use raft::{Learner, Membership, NodeId};
 
@@ -7,26 +9,26 @@ use crate::MemberAddress;
 use crate::numbering::{ID_MAX, id_of, next_free, next_number};
 use crate::roster::{MemberEntry, MemberRecord, Members, Roster};
 
-/// More voters than this make every write wait for more disks than they add safety.
+/// The limit of voters. More voters would slow down every write, and add little safety.
 pub(crate) const VOTERS_MAX: usize = 9;
 /// The longest name or address, in bytes.
 const TEXT_MAX: usize = 255;
 
-/// What a change needs to know besides the membership.
+/// The inputs of a change besides the membership.
 #[derive(Clone, Copy)]
 pub(crate) struct ChangeContext {
     /// `limits.learners`.
     pub(crate) learners_max: usize,
     /// Wall-clock milliseconds since 1970.
     pub(crate) unix_milliseconds: u64,
-    /// All members understand numbers above the highest id.
+    /// Whether all members support numbers above [`ID_MAX`], which the reuse of an ID needs.
     pub(crate) reuses_ids: bool,
 }
 
-/// The membership that the change leads to, and the member that it is about.
+/// Returns the membership after the change, and the number of the affected member.
 ///
 /// # Errors
-/// The first rule that stands against it; those that need to know who is alive are the core's.
+/// The first rule that the change violates. Raft checks the rules that depend on the health of the members.
 pub(crate) fn target(
     membership: &Membership,
     change: &MembershipChange,
@@ -84,7 +86,7 @@ impl Members {
     }
 }
 
-/// The same membership, of an ensemble that has a number by now.
+/// Returns the membership with `identity` as its ensemble ID, and without the mark of a restore.
 pub(crate) fn founded(membership: &Membership, identity: u64) -> Membership {
     let mut roster = Roster::of(membership);
     roster.identity = identity;
@@ -112,7 +114,7 @@ fn add(
         return Err(Refused::Exists(member.id));
     }
     let id = if wanted == 0 { next_free(roster.last_id, is_taken) } else { next_number(wanted, roster.last_id) };
-    // What the old folder of a removed member says never counts for the new one.
+    // With a new number, votes and acknowledgements of a removed member never count for the new member.
     assert!(id.0 > roster.last_id, "the number {} was given before", id.0);
     if id.0 > ID_MAX && roster.last_id <= ID_MAX && !circumstances.reuses_ids {
         return Err(Refused::IdUsed { id: member.id, least: roster.last_id + 1 });
@@ -135,7 +137,7 @@ fn add(
     Ok(id)
 }
 
-/// The member with this number, or the one that people know by it.
+/// Resolves a member's number or ID to its number. An unknown value is returned unchanged.
 fn present(membership: &Membership, id: NodeId) -> NodeId {
     let members = membership.members();
     if members.contains(&id) { id } else { members.into_iter().find(|member| id_of(*member) == id.0).unwrap_or(id) }
@@ -169,7 +171,7 @@ fn remove(target: &mut Membership, roster: &mut Roster, id: NodeId) -> Result<()
     Ok(())
 }
 
-/// Writes down what is known of a member that is there already.
+/// Validates and stores the name, addresses and priority of a member that is already in the roster.
 fn update(target: &mut Membership, roster: &mut Roster, member: &MemberAddress) -> Result<(), Refused> {
     for text in [&member.name, &member.peer].into_iter().chain(member.client.values()).chain(member.client.keys()) {
         check_text(text)?;

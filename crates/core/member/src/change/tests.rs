@@ -31,7 +31,8 @@ fn rename(id: u64, name: &str) -> MembershipChange {
     MembershipChange::Update { id: NodeId(id), name, peer: None, client, priority: None }
 }
 
-/// Applies the change and shows what comes of it: `voters +learners(promoted by themselves)`, or the refusal.
+/// Applies the change, and returns the refusal or the membership as `{voters} +learner`. A `!` marks automatic
+/// promotion, and `^` a priority.
 fn check(membership: &mut Membership, change: &MembershipChange) -> String {
     match target(membership, change, ChangeContext { learners_max: 2, unix_milliseconds: 9, reuses_ids: true }) {
         Ok((next, _)) => {
@@ -48,8 +49,8 @@ fn an_id_can_be_given_again_and_its_new_member_has_another_number() {
     assert_eq!(check(&mut membership, &add(4)), "{n1 n2 n3} +n4!");
     assert_eq!(check(&mut membership, &MembershipChange::Promote { id: NodeId(4) }), "{n1 n2 n3 n4}");
     assert_eq!(check(&mut membership, &MembershipChange::Remove { id: NodeId(4) }), "{n1 n2 n3}");
-    // Whoever left last can still be reached, to be told.
-    assert_eq!(Roster::of(&membership).record(NodeId(4)).expect("left last").peer, "m4:7271");
+    // The roster keeps the address of the last removed member, so that the leader can notify it.
+    assert_eq!(Roster::of(&membership).record(NodeId(4)).expect("the record is kept").peer, "m4:7271");
     assert_eq!(check(&mut membership, &add(4)), "{n1 n2 n3} +n65540!");
     assert_eq!(check(&mut membership, &add(4)), "refused: member 4 already exists");
     assert_eq!(check(&mut membership, &MembershipChange::Remove { id: NodeId(4) }), "{n1 n2 n3}");
@@ -61,7 +62,7 @@ fn an_id_can_be_given_again_and_its_new_member_has_another_number() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_its_reason() {
+fn an_invalid_change_is_refused_with_its_reason() {
     let mut membership = three();
     for (change, refusal) in [
         (add(2), "member 2 already exists"),
@@ -90,12 +91,12 @@ fn what_cannot_be_is_refused_with_its_reason() {
 }
 
 #[test]
-fn an_update_changes_what_it_names_and_nothing_else() {
+fn an_update_changes_only_the_given_fields() {
     let mut membership = three();
     let client = [("second".to_owned(), "other:2181".to_owned())].into();
     let update = MembershipChange::Update { id: NodeId(2), name: None, peer: None, client, priority: Some(7) };
     assert_eq!(check(&mut membership, &update), "{n1 n2^7 n3}");
-    let entry = Members::of(&membership).get(NodeId(2)).cloned().expect("it stayed");
+    let entry = Members::of(&membership).get(NodeId(2)).cloned().expect("member 2 exists");
     assert_eq!((entry.address.name.as_str(), entry.address.client.len()), ("m2", 2));
     let back =
         MembershipChange::Update { id: NodeId(2), name: None, peer: None, client: BTreeMap::new(), priority: Some(0) };
@@ -114,7 +115,7 @@ fn an_empty_address_removes_a_protocol_from_a_member() {
 }
 
 #[test]
-fn changes_and_refusals_come_back_as_they_were() {
+fn changes_and_refusals_round_trip() {
     let update = |name: Option<&str>, priority| MembershipChange::Update {
         id: NodeId(3),
         name: name.map(str::to_owned),

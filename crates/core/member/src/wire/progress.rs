@@ -1,9 +1,9 @@
-//! Encoding of progress reports. It may not know what follows from them.
+//! Encoding of progress reports.
 
 use crate::ProgressReport;
 use crate::codec::{Reader, Writer};
 
-/// The kinds of messages.
+/// The kind bytes of `PeerMessage::Progress` and `PeerMessage::BulkPing`.
 pub(super) const REPORT: u8 = 20;
 pub(super) const BULK_PING: u8 = 21;
 

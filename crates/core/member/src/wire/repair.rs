@@ -1,11 +1,11 @@
-//! Encoding of the messages that repair a log. It may not know what follows from them.
+//! Encoding of the messages that repair a log.
 
 use raft::{Index, Span};
 
 use crate::codec::{Reader, Writer};
 use crate::{Inventory, RepairMessage};
 
-/// The kind of all these messages. A byte for their own kind follows.
+/// The kind byte of all repair messages. A second byte selects the variant.
 pub(super) const KIND: u8 = 22;
 /// Bytes of a term and an index.
 const LOG_ID_BYTES: usize = 16;

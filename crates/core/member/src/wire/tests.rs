@@ -113,7 +113,7 @@ fn samples_of_front_ends() -> Vec<PeerMessage> {
 }
 
 #[test]
-fn messages_of_a_repair_come_back_as_they_were_sent() {
+fn repair_messages_round_trip() {
     let previous = LogId::new(Term(2), Index(8));
     let first = LogId::new(Term(3), Index(9));
     let spans = std::iter::once(raft::Span { previous, last: first }).collect();
@@ -137,7 +137,7 @@ fn framed(message: &PeerMessage) -> Vec<u8> {
 }
 
 #[test]
-fn every_message_comes_back_as_it_was_pings_between() {
+fn every_message_round_trips_between_ping_frames() {
     let mut received = BytesMut::new();
     for message in samples() {
         received.extend_from_slice(&ping_frame());

@@ -1,5 +1,7 @@
-//! The requests that wait for a leader's decision. Protocols take turns by bytes and counted work, and so do the connections of one
-//! protocol. It may not know what the requests ask for.
+//! The queue of requests that wait for the leader's decision.
+//!
+//! Protocols share the leader fairly, by bytes and counted work, and so do the connections of one protocol. Each
+//! protocol has a *virtual time*, which grows by the cost of its requests. The protocol with the lowest time is next.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,40 +9,39 @@ use super::fair_queue::FairQueue;
 use super::request::{Flow, REQUEST_COST, Request, Requester, Source};
 use crate::ProtocolId;
 
-/// A stream of which a request was dropped is remembered for so many request timeouts. The asker ends
-/// the stream within one; the rest is for what is still on its way, and a way on which nothing arrives for so long is
-/// closed.
+/// The number of request timeouts for which a stream with a dropped request is remembered. The requester ends the
+/// stream within one timeout. The rest covers requests in transit: a connection that is silent for longer is closed.
 const REMEMBERED: u64 = 10;
-/// How often in one request timeout old requests are looked for.
+/// The number of scans for expired requests in one request timeout.
 const SWEEPS: u64 = 8;
 
-/// What is to be done with the next request.
+/// The action for the next request.
 pub(in crate::member) enum Next {
-    /// It is its turn.
+    /// Decide the request.
     Decide(Request),
-    /// An earlier one of its stream was dropped, so it may not be decided any more.
+    /// Refuse the request, because an earlier request of its stream was dropped.
     Refuse(Requester),
 }
 
 /// Requests by protocol and connection.
 ///
 /// Invariants:
-/// - the asker gives up after its timeout, so what is older is dropped: the backlog is bounded by what the members
-///   may ask in that time;
+/// - requests older than the requester's timeout are dropped, so the backlog is bounded by the requests that members
+///   can send in that time;
 /// - **a stream keeps its order or ends**: once one of its requests was dropped, no later one is decided;
-/// - **a protocol waits for at most one step of each other protocol**, unless it has had more than they have.
+/// - **a protocol waits for at most one step of each other protocol**, unless it has used more than its share.
 #[derive(Default)]
 pub(in crate::member) struct Backlog {
     queues: Vec<Queue>,
-    /// The virtual time: what the protocol whose turn it was last had had before.
+    /// The virtual time at which the last served request started.
     now: u64,
     len: usize,
-    /// Of the requests that wait.
+    /// The total size of the waiting requests.
     bytes: usize,
-    /// Streams of which a request was dropped, and until when each is remembered, in that order.
+    /// The streams with a dropped request. `forget` has their expiry times in nanoseconds, the earliest first.
     ended: BTreeSet<Source>,
     forget: VecDeque<(u64, Source)>,
-    /// When old requests are looked for next, in nanoseconds.
+    /// The time of the next scan for expired requests, in nanoseconds.
     sweep_at: u64,
 }
 
@@ -48,7 +49,7 @@ pub(in crate::member) struct Backlog {
 struct Queue {
     protocol: ProtocolId,
     requests: FairQueue<Source, Request>,
-    /// The virtual time at which its last turn ended.
+    /// The virtual time at which the protocol's last request ended.
     served: u64,
 }
 
@@ -59,7 +60,7 @@ impl Queue {
 }
 
 impl Backlog {
-    /// Takes a request, and drops what is older than `timeout` (nanoseconds) by now.
+    /// Adds a request. Periodically drops the requests that are older than `timeout` nanoseconds.
     pub(in crate::member) fn push(&mut self, request: Request, timeout: u64) {
         if request.arrived >= self.sweep_at {
             self.sweep(request.arrived, timeout);
@@ -74,7 +75,8 @@ impl Backlog {
         self.add(&request).push_front(request.source(), request);
     }
 
-    /// The next request of a protocol for which `is_open` holds. That is also told whether the request is urgent.
+    /// Removes the next request of a protocol that `is_open` accepts. Its second argument is whether the request is
+    /// urgent.
     pub(in crate::member) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
         self.pop_of(self.next_protocol(is_open)?)
     }
@@ -97,7 +99,7 @@ impl Backlog {
         Some(if ended { Next::Refuse(request.asker) } else { Next::Decide(request) })
     }
 
-    /// A decision of this protocol cost so much. `source` asked for it, if anybody did.
+    /// Charges the cost of a decision to the protocol, and to the flow of the request if there is one.
     pub(in crate::member) fn charge(&mut self, protocol: ProtocolId, source: Option<Source>, cost: u64) {
         let now = self.now;
         let queue = self.queue(protocol);
@@ -112,7 +114,8 @@ impl Backlog {
         self.queues.iter().any(|queue| queue.is_ready(&is_open))
     }
 
-    /// The arrival of a protocol's oldest request. Flows with a request in steps are left out, because that has no timeout.
+    /// The arrival of a protocol's oldest request. Flows with a request in steps are left out, because that has no
+    /// timeout.
     pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<u64> {
         let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
         queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
@@ -126,13 +129,13 @@ impl Backlog {
         self.len == 0
     }
 
-    /// The askers of the waiting requests that may be asked again.
+    /// The requesters that may safely retry, because no step of their request was decided.
     pub(in crate::member) fn into_requesters(self) -> impl Iterator<Item = Requester> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
         requests.filter(|request| !request.is_begun()).map(|request| request.asker)
     }
 
-    /// Counts a request, and gives the queue that it belongs into.
+    /// Adds a request to the totals, and returns the queue of its protocol.
     fn add(&mut self, request: &Request) -> &mut FairQueue<Source, Request> {
         self.len += 1;
         self.bytes += request.bytes.len();
@@ -147,7 +150,7 @@ impl Backlog {
         &mut self.queues[position]
     }
 
-    /// Drops what nobody waits for any more. A request that was begun is decided to its end.
+    /// Drops the requests that have timed out. A request with a decided step stays until its last step.
     fn sweep(&mut self, now: u64, timeout: u64) {
         self.sweep_at = now.saturating_add(timeout / SWEEPS);
         while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
@@ -179,7 +182,7 @@ mod tests {
         Request::new(asker, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
     }
 
-    /// What becomes of the requests that wait: a number, negative if it is refused.
+    /// Drains the backlog, and returns the numbers of the requests. A refused request's number is negated.
     fn rest(backlog: &mut Backlog) -> Vec<i64> {
         let mut rest = Vec::new();
         while let Some(next) = backlog.pop(|_, _| true) {
@@ -198,14 +201,14 @@ mod tests {
         backlog.push(request(2, 8, 500), MISMATCH_TIMEOUT);
         backlog.push(request(3, 7, 600), MISMATCH_TIMEOUT);
         backlog.push(request(4, 0, 700), MISMATCH_TIMEOUT);
-        // The first one is too old, and the third is of its stream.
+        // Request 1 has timed out, and request 3 belongs to the same stream.
         backlog.push(request(5, 8, 1_001), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [-3, 2, 4, 5]);
-        // One that was long on its way is refused as well.
+        // A request of that stream that was delayed in transit is refused as well.
         backlog.push(request(6, 7, 5_000), MISMATCH_TIMEOUT);
         assert_eq!(rest(&mut backlog), [-6]);
         backlog.push(request(7, 7, 5_000 + MISMATCH_TIMEOUT * REMEMBERED), MISMATCH_TIMEOUT);
-        assert_eq!(rest(&mut backlog), [7], "it is not remembered for ever");
+        assert_eq!(rest(&mut backlog), [7], "the ended stream is forgotten");
         assert!(backlog.ended.is_empty() && backlog.forget.is_empty());
     }
 

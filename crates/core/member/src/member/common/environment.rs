@@ -8,8 +8,8 @@ use crate::clock::AwakeClock;
 use crate::message::LeaderRequest;
 use crate::{DiaryKind, MemberOptions, Now, Protocols};
 
-/// How much of the log a turn applies at most, in bytes, so that a member whose state is far behind hears the others and is
-/// heard all the while. Less where entries are to be smaller; one entry is applied however long it is.
+/// The most bytes of log that one turn applies, so that a member that is far behind keeps exchanging heartbeats. A
+/// smaller `entry_bytes` lowers the limit. A turn can always apply one entry of any size.
 const APPLIED_PER_TURN: usize = 1024 * 1024;
 
 /// A member's configuration, clock and outputs. The fields are open, so that a room can borrow them separately.
@@ -18,11 +18,11 @@ pub(in crate::member) struct Environment {
     pub(in crate::member) protocols: Protocols,
     pub(in crate::member) clock: AwakeClock,
     pub(in crate::member) diary: DiaryWriter,
-    /// The effects since the last drain.
+    /// The effects since the last *drain*, in which the shell collects them.
     pub(in crate::member) effects: MemberEffects,
     /// The status has changed, so the next drain reports it.
     pub(in crate::member) status_due: bool,
-    /// More work waits than one turn should do.
+    /// Work is left over from this turn, so the next turn is due at once.
     pub(in crate::member) hurried: bool,
     request_timeout: u64,
 }
@@ -59,12 +59,12 @@ impl Environment {
         self.options.limits.entry_bytes.min(APPLIED_PER_TURN)
     }
 
-    /// Whether a question is a request that waits behind no data.
+    /// Whether a request may overtake others: see [`crate::Protocol::is_urgent`].
     pub(in crate::member) fn is_urgent(&self, question: &LeaderRequest) -> bool {
         matches!(question, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
     }
 
-    /// The member must stop.
+    /// Records a fatal error, which makes the shell stop the member.
     pub(in crate::member) fn fail(&mut self, kind: DiaryKind, why: String) {
         self.diary.note(kind, format!("stops by itself: {why}"));
         self.effects.fatal = Some(why);

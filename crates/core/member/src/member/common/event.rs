@@ -1,4 +1,7 @@
-//! Events and effects: the input and the output of a member. Plain data; nothing here decides.
+//! Events and effects: the input and the output of a member.
+//!
+//! The *shell* is the caller that does all I/O. It reports events, and carries out effects. The head of the crate
+//! defines the other terms.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -17,60 +20,60 @@ use crate::{
     Status, StreamId,
 };
 
-/// The shell's mark on a client's request. The member hands it back and never looks into it.
+/// The shell's opaque identifier of a client's request. The member returns it with the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestTag(pub u64);
 
 /// Everything that can happen to a member.
 #[derive(Clone)]
 pub enum Event {
-    /// Time went on. To come no later than [`Member::deadline`](crate::Member::deadline).
+    /// Time has passed. The shell must post this no later than [`Member::deadline`](crate::Member::deadline).
     Tick,
-    /// A peer's message arrived. It comes behind the [`Event::Connected`] of its connection, so an answer has a way back.
+    /// A peer's message arrived. It follows the [`Event::Connected`] of its connection, so a response can be sent.
     Peer {
-        /// Whose.
+        /// The sender.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: PeerMessage,
     },
-    /// A peer told its release, which it runs for as long as the connections stand that are about to be reported.
+    /// A peer named its release in the handshake. It is valid for the connections that [`Event::Connected`] reports
+    /// next.
     PeerRelease {
-        /// Whose.
+        /// The peer.
         peer: NodeId,
-        /// What it understands.
+        /// The peer's release.
         release: Release,
     },
-    /// A peer's greeting or refusal tells whether it has data. Comes before [`Event::Connected`].
+    /// A peer's handshake or refusal shows whether the peer has data. Precedes [`Event::Connected`].
     PeerHasData {
-        /// Whose.
+        /// The peer.
         peer: NodeId,
-        /// It was restored, or knows the number of an ensemble, or another data folder of this member.
+        /// The peer was restored, has an ensemble ID, or knows another data folder of this member.
         has_data: bool,
     },
-    /// No connection to a peer came about; for people.
+    /// Connecting to a peer failed. Used for diagnostics.
     DialFailed {
-        /// Which.
+        /// The peer.
         peer: NodeId,
-        /// What it says, if it was reached.
+        /// The peer's reason for refusing, if it was reached.
         refusal: Option<String>,
     },
-    /// Connections to this peer stand, in both directions. Whatever is sent from now on travels on them, or is lost
-    /// with them.
+    /// The connections to this peer are established in both directions. Later messages use them, or are lost with them.
     Connected(NodeId),
     /// The connection to this peer broke, in either direction.
     ConnectionLost(NodeId),
-    /// A long message of this peer is arriving in the bulk lane. Comes again as long as its bytes do.
+    /// A long message of this peer is arriving on the bulk lane. The event repeats while bytes arrive.
     Receiving(NodeId),
     /// The write with this ticket and all before it are durable.
     Written(Ticket),
-    /// A read that [`MemberEffects::fetch`] ordered has ended.
+    /// A read from [`MemberEffects::fetch`] has finished.
     Fetched {
-        /// Which.
+        /// The requested read.
         fetch: Fetch,
         /// One entry or more, or why the first one cannot be read.
         entries: Result<Entries<Batch>, String>,
     },
-    /// How long the log took to make writes durable; known to nobody but the disk, told to nobody but the diary.
+    /// The log's write latencies, including the sync, for the diary.
     Synced {
         /// The newest write, in nanoseconds.
         newest: u64,
@@ -79,98 +82,97 @@ pub enum Event {
     },
     /// A client's request.
     Submit {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
-        /// Whose request.
+        /// The protocol of the request.
         protocol: ProtocolId,
-        /// The connection that it came on. Connections take turns.
+        /// The client's connection. Connections are scheduled fairly.
         client: u64,
-        /// What it must stay in order with.
+        /// The stream whose order the request keeps.
         stream: StreamId,
-        /// As the protocol encoded it.
+        /// The request, as the protocol encoded it.
         request: Bytes,
     },
-    /// A client's wish for a linearizable read point.
+    /// A client waits until the published state is recent enough for a linearizable read.
     Barrier {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
     },
-    /// A client keeps a lease alive and wants to hear of it.
+    /// A client renews a lease, and waits for the confirmation.
     Renew {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
-        /// Which lease.
+        /// The lease.
         lease: LeaseId,
     },
-    /// A client asks what is left of a lease.
+    /// A client requests the remaining time of a lease.
     Remaining {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
-        /// Which lease.
+        /// The lease.
         lease: LeaseId,
     },
-    /// Signs of life of lease owners.
+    /// Clients sent keepalives that need no confirmation by the leader.
     Touched {
-        /// Their leases.
+        /// The leases to renew.
         leases: Vec<LeaseId>,
     },
-    /// A request of a stream was refused at the door.
+    /// The shell refused a request of a stream, so the stream's later requests must fail too.
     Break {
-        /// Which.
+        /// The stream.
         stream: StreamId,
     },
-    /// A stream is over.
+    /// A stream was closed.
     Forget {
-        /// Which.
+        /// The stream.
         stream: StreamId,
     },
-    /// The snapshot that [`MemberEffects::save_snapshot`] ordered is durable.
+    /// The snapshot from [`MemberEffects::save_snapshot`] is durable.
     SnapshotWritten {
-        /// Where it stands.
+        /// The snapshot's last entry and membership.
         meta: SnapshotMeta,
     },
-    /// The snapshot that [`MemberEffects::save_snapshot`] ordered could not be written.
+    /// The snapshot from [`MemberEffects::save_snapshot`] could not be written.
     SnapshotFailed {
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// Rows of this member's state changed in its memory, behind its back: a snapshot that was just written does not hold what its
-    /// running hash was made of.
+    /// The state is corrupt in memory: the rows of a new snapshot do not match the running hash.
     Decayed,
-    /// A snapshot of a peer is received, checked and durable; or one of this member's own was read again, in place of a state
-    /// that decayed.
+    /// A peer's snapshot is received, verified and durable. Also reports a local snapshot that was loaded after
+    /// [`Event::Decayed`].
     SnapshotReceived {
-        /// Where it stands.
+        /// The snapshot's last entry and membership.
         meta: SnapshotMeta,
         /// The state it holds.
         state: Box<State>,
     },
-    /// What became of a snapshot that [`MemberEffects::send_snapshot`] ordered.
+    /// A transfer from [`MemberEffects::send_snapshot`] has ended.
     SnapshotSent {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// Where it stands.
+        /// The snapshot's last entry.
         at: LogId,
         /// Whether the peer has kept it.
         delivered: bool,
     },
-    /// How a snapshot gets on that is on its way.
+    /// The progress of a snapshot transfer.
     SnapshotTransfer {
-        /// From or to whom.
+        /// The other member of the transfer.
         peer: NodeId,
-        /// It is sent from here.
+        /// Whether this member is the sender.
         sending: bool,
-        /// What happened.
+        /// The step that the transfer has reached.
         step: SnapshotTransferStep,
     },
-    /// The scrub found what is not what was written. Told again and again of a segment that is still there.
+    /// The scrub found a corrupt file. The event repeats while a corrupt segment is part of the log.
     CorruptionFound(Corruption),
-    /// A segment that the scrub told of is no part of the log any more.
+    /// A segment that was reported as corrupt has left the log.
     CorruptionGone {
-        /// Which.
+        /// The segment's file.
         file: String,
     },
-    /// How the continuous backup gets on; for people.
+    /// A report of the continuous backup.
     Archived(Archived),
     /// The scrub has read everything once.
     Scrubbed {
@@ -179,37 +181,38 @@ pub enum Event {
         /// Their bytes.
         bytes: u64,
     },
-    /// The disk has no room for the log to grow, or has it again (`None`). Told again when much of the reserve is gone.
+    /// The disk has no space for the log to grow, or has space again (`None`). The event repeats as the reserve
+    /// shrinks.
     DiskShort(Option<DiskShortage>),
-    /// The sizes of its files, and the free space. Told about twice a second.
+    /// The sizes of the member's files, and the free space. Posted about twice a second.
     DiskMeasured(DiskUsage),
-    /// The process holds most of `limits.memory_bytes`. Told about twice a second, as long as it does.
+    /// The process uses most of `limits.memory_bytes`. Posted about twice a second while that lasts.
     MemoryShort,
-    /// The log cannot be written any more: what the disk holds is unknown from here on.
+    /// A write to the log failed, so the content of the disk is unknown.
     LogFailed {
-        /// What the log said.
+        /// The error message.
         why: String,
     },
-    /// Somebody wants another membership.
+    /// A client requests a membership change.
     Change {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
-        /// What is to be changed.
+        /// The requested change.
         change: MembershipChange,
     },
-    /// An upgrade is over: everything that all members understand may be used.
+    /// A client requests the end of an upgrade, which enables the features that all members support.
     FinishUpgrade {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
     },
-    /// Somebody wants another leader.
+    /// A client requests a leadership transfer.
     Lead {
-        /// For the answer.
+        /// The tag for the response.
         tag: RequestTag,
-        /// Whom; `None`: whoever is best placed.
+        /// The successor. With `None`, the leader chooses one.
         to: Option<NodeId>,
     },
-    /// This member should not lead, for a reason that a front end knows, or that is over (`false`).
+    /// A front end reports that this member should not lead (`true`), or withdraws that report (`false`).
     Unfit(bool),
     /// This member hands the leadership over, if it has it.
     GiveWay {
@@ -230,59 +233,59 @@ pub enum Event {
     },
     /// A member with an empty data folder asks to be added. Answered at once with [`Answer::Join`].
     Join {
-        /// The tag of the answer.
+        /// The tag for the response.
         tag: RequestTag,
         /// The request.
         request: Box<JoinRequest>,
     },
     /// Asks for this member's own request to join. Answered at once with [`Answer::JoinRequest`].
     NextJoinRequest {
-        /// The tag of the answer.
+        /// The tag for the response.
         tag: RequestTag,
     },
-    /// The outcome of that request.
+    /// This member's own request to join has ended.
     JoinAnswered {
-        /// For people.
+        /// The outcome, as text for operators.
         reason: String,
     },
     /// A peer says that this member was removed from the ensemble.
     Removed {
-        /// Who says so.
+        /// The reporting peer.
         by: NodeId,
     },
-    /// Something is wrong with what this member's disk holds; what was done about it is part of the text.
+    /// The shell found damage on this member's disk.
     DamageFound {
-        /// What, where, and what follows from it.
+        /// A description of the damage, its location, and the action taken.
         what: String,
     },
-    /// What [`Job::run`] gave.
+    /// The result of [`Job::run`].
     JobDone(Box<JobResult>),
     /// Hand leadership over, if this member has it.
     Resign,
-    /// One bit of one row of the state turns: proof that it is noticed.
+    /// Flips one bit in a row of the state, so that tests can check the detection.
     #[cfg(debug_assertions)]
     Damage(state::Damage),
-    /// Answer everybody who waits; nothing will come after this.
+    /// The member shuts down, and must respond to all pending requests. This is the last event.
     Stop,
 }
 
-/// What a request comes to.
+/// The response to a client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The protocol's reply.
     Decided(Bytes),
     /// The published state is fresh enough.
     Barrier,
-    /// What is left of the lease, if it exists.
+    /// The remaining time of the lease, if it exists.
     Lease(Option<Remaining>),
     /// The membership was changed; the published one shows it.
     Changed {
         /// The member that the change is about.
         member: NodeId,
     },
-    /// Leadership is where it was wished to be.
+    /// The leadership transfer is complete, or was not needed.
     Led {
-        /// Who leads.
+        /// The leader.
         by: NodeId,
     },
     /// A change of the membership or of leadership is refused: nothing was changed.
@@ -293,36 +296,39 @@ pub enum Answer {
     JoinRequest(Option<Box<JoinRequest>>),
 }
 
-/// Everything a member owes the world since it was last asked, to be carried out in this order.
+/// The member's output since the last drain. The shell carries out the effects in the order of the fields.
 #[derive(Default)]
 pub struct MemberEffects {
     /// Messages that may leave at once, in order for each peer and lane.
     pub send: Vec<(NodeId, PeerMessage)>,
     /// Records for the log, in order. Report each with [`Event::Written`].
     pub write: Vec<Write<Batch>>,
-    /// The newest entry that was committed in its own term, for the note behind the log. Nothing waits for that note.
+    /// The newest entry that was committed in its own term, for [`crate::DurableMark`]. Nothing waits for that write.
     pub committed: Option<LogId>,
     /// Read these entries from the log, away from the core thread. Report each read with [`Event::Fetched`].
     pub fetch: Vec<Fetch>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].
     pub save_snapshot: Option<SnapshotRequest>,
-    /// Save the first entry of each term, for [`Recovered::term_starts`](raft::Recovered::term_starts). Nothing waits for it.
+    /// Save the first entry of each term, for [`Recovered::term_starts`](raft::Recovered::term_starts). Nothing waits
+    /// for it.
     pub save_term_starts: Option<Vec<LogId>>,
-    /// Write this diverged state into a file that is set aside. With `alone`, the disk has no room for it. Nothing waits for it.
+    /// Write this diverged state into a file that is set aside. With `alone`, the disk has no room for it. Nothing
+    /// waits for it.
     pub keep_diverged: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.
     pub jobs: Vec<Job>,
-    /// What was applied, by its index, if this member keeps a continuous backup: for that, after `publish`.
+    /// The applied entries with their indexes, if this member keeps a continuous backup. Pass them to it after
+    /// `publish`.
     pub applied: Vec<(u64, Entry<Batch>)>,
     /// Send these peers the newest snapshot, each on a connection of its own, and report with
     /// [`Event::SnapshotSent`].
     pub send_snapshot: Vec<NodeId>,
-    /// Who the others are by now, if that changed: connections are to be kept with these and nobody else.
+    /// The new list of peers, if it has changed. Keep connections only to these peers.
     pub peers: Option<Peers>,
-    /// States that others took the place of as a whole, and received ones that are not needed. Letting go of the last
-    /// reference to one takes long, so that is to be done away from the core thread, and only after `publish`.
+    /// Replaced states, and received states that are not needed. Dropping the last reference is slow, so drop them off
+    /// the core thread, and only after `publish`.
     pub discarded: Vec<State>,
-    /// The committed state, if it moved on. To be published before `answers` are given.
+    /// The committed state, if it has advanced. Publish it before delivering `answers`.
     pub publish: Option<Published>,
     /// Answers to clients.
     pub answers: Vec<(RequestTag, Result<Answer, Failure>)>,
@@ -330,9 +336,9 @@ pub struct MemberEffects {
     pub request_traces: Vec<(RequestTag, crate::RequestTrace)>,
     /// The traces of entries that this leader took long to commit.
     pub entry_traces: Vec<crate::EntryTrace>,
-    /// The member's standing, if it changed in a way that somebody may wait for.
+    /// The member's status, if it has changed or its periodic report is due.
     pub status: Option<Status>,
-    /// What happened and why, for people; nothing may depend on whether it is kept.
+    /// New diary entries. No decision may depend on whether they are stored.
     pub diary: Vec<DiaryEntry>,
     /// The member must stop: it cannot go on without risking a wrong answer.
     pub fatal: Option<String>,
@@ -342,42 +348,43 @@ pub struct MemberEffects {
     pub numbered: Option<NodeId>,
 }
 
-/// With whom this member is to be connected, and what it says to those who are not among them.
+/// The peers that this member connects to, and the data for judging the handshakes of others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Peers {
-    /// The ensemble's number; 0 while this member does not know it.
+    /// The ensemble ID. Before the founding it is 0, or a mark of [`crate::initial_revision`].
     pub ensemble_id: u64,
     /// All members, this one included if it is one.
     pub list: Vec<MemberAddress>,
-    /// Whoever has a number up to this one and is not in the list was removed.
+    /// The highest number ever assigned. A member with a number up to this one that is not in `list` was removed.
     pub last_id: u64,
     /// This member is the only one of an ensemble that begins with the data of another, and is not founded yet.
     pub is_survivor: bool,
-    /// What the members use: a peer that does not understand it is not let in.
+    /// The ensemble's feature level. A peer that does not support it is refused.
     pub level: FeatureLevel,
 }
 
-/// What somebody who greets as a member is to the one that is greeted.
+/// The relation of a connecting peer to this member's ensemble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerKind {
     /// A member that is known.
     Known,
-    /// It was added behind everything that this member has heard: the one who greets knows the ensemble, and its number
-    /// is higher than any this member knows. It may be the leader of today, and who could tell this member but it?
+    /// The peer has an ensemble ID and a number above all known ones, so it was added by an entry that this member
+    /// lacks. It may be the current leader, and thus the only source of that entry.
     Newer,
-    /// It was removed.
+    /// The peer was removed.
     Removed,
-    /// Nothing is known of it: it was not added yet, or belongs to another ensemble.
+    /// The peer was not added yet, or belongs to another ensemble.
     Unknown,
 }
 
 impl Peers {
-    /// What a member is that greets with this number and this number of its ensemble (0, or the mark of a founder's first
-    /// revision: it knows none). Members of another ensemble are another question.
+    /// Classifies a peer by the number and the ensemble ID in its handshake. An ID of 0 or a mark means that the peer
+    /// knows no founded ensemble. A mismatch of two ensemble IDs is checked elsewhere.
     ///
-    /// Before its founding, a member cannot tell ensembles by their numbers. It has removed nobody, so **it stops no member of a founded
-    /// ensemble.** A survivor lets none in either: they belong to the ensemble that it has left. A peer without an ensemble is still
-    /// told that its number is used, so that it waits and founds none.
+    /// Before the founding, this member has no ensemble ID to compare and has removed no member. So **it stops no
+    /// member of a founded ensemble** by calling it removed. A survivor ([`Peers::is_survivor`]) also admits none of
+    /// them, because they belong to the ensemble that it has left. A peer without an ensemble still learns that its
+    /// number is used, so that it waits and does not bootstrap.
     #[must_use]
     pub fn classify(&self, id: NodeId, ensemble_id: u64) -> PeerKind {
         let is_founded = |ensemble_id| ensemble_id != 0 && !is_mark(ensemble_id);
@@ -396,14 +403,14 @@ impl Peers {
     }
 }
 
-/// A state to be written down, and where it stands.
+/// A request to write a state into a snapshot.
 #[derive(Clone)]
 pub struct SnapshotRequest {
-    /// Where it stands.
+    /// The snapshot's last entry and membership.
     pub meta: SnapshotMeta,
     /// The tables.
     pub state: State,
-    /// There is little room on the disk: the one before need not stay beside it, and may go first if this one is whole.
+    /// Disk space is low, so only one snapshot is kept. A full disk may delete older ones before the write.
     pub alone: bool,
 }
 
@@ -416,37 +423,38 @@ pub struct Published {
     pub index: u64,
     /// The member's term.
     pub term: u64,
-    /// Who belongs to the ensemble after that entry.
+    /// The members of the ensemble after that entry.
     pub members: Arc<Members>,
 }
 
-/// What became of the continuous backup.
+/// A report of the continuous backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Archived {
-    /// The whole state was put there.
+    /// A full copy of the state was stored.
     State {
-        /// It is the state behind this entry.
+        /// The last entry that the copy covers.
         index: u64,
         /// Its revision.
         revision: u64,
-        /// From the states before it on, everything is there up to this entry: it may be ahead of entries that are still to come.
+        /// The index up to which the backup has no gap. The copy may be ahead of entries that are not stored yet.
         reached: u64,
-        /// Bytes that were put there.
+        /// The bytes that were stored.
         bytes: u64,
     },
-    /// Everything up to an entry was put there.
+    /// Log entries were stored.
     Entries {
-        /// Up to this one.
+        /// The index of the last stored entry.
         last: u64,
-        /// Bytes that were put there.
+        /// The bytes that were stored.
         bytes: u64,
     },
-    /// Something could not be put there, and will be tried again.
+    /// An upload failed, and will be retried.
     Failed {
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// The store was asked for the backup of an earlier ensemble: see [`Limits::bootstrap_checks_backup`](crate::Limits).
+    /// The store was asked for the backup of an earlier ensemble: see
+    /// [`Limits::bootstrap_checks_backup`](crate::Limits).
     Checked {
         /// Why no new ensemble may be bootstrapped. `None`: the store holds no backup.
         obstacle: Option<String>,
@@ -462,64 +470,64 @@ pub struct DiskShortage {
     pub reserve_bytes: u64,
     /// The reserve is used up: writes wait, and nothing more is durable until there is room.
     pub waits: bool,
-    /// What the system said.
+    /// The operating system's error message.
     pub why: String,
 }
 
-/// Something on the disk that is not what was written.
+/// A corrupt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Corruption {
     /// A segment of the log.
     Segment {
-        /// By which it is told of again.
+        /// The segment's file, which identifies it in later events.
         file: String,
-        /// What is wrong, with file and offset.
+        /// A description of the damage, with file and offset.
         what: String,
     },
     /// A snapshot. It is set aside already.
     Snapshot {
         /// The file.
         file: String,
-        /// What is wrong, with file and offset.
+        /// A description of the damage, with file and offset.
         what: String,
     },
 }
 
-/// What became of a snapshot on its way.
+/// A step of a snapshot transfer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotTransferStep {
-    /// It begins from its first byte.
+    /// The transfer starts at the first byte.
     Began {
-        /// Its length in bytes.
+        /// The size of the snapshot in bytes.
         total: u64,
     },
-    /// It goes on where a broken connection left it.
+    /// The transfer resumes after a broken connection.
     Resumed {
-        /// So many bytes were there already.
+        /// The bytes transferred so far.
         at: u64,
-        /// Its length in bytes.
+        /// The size of the snapshot in bytes.
         total: u64,
     },
-    /// It has come so far, in bytes.
+    /// The bytes transferred so far.
     At(u64),
-    /// Its connection broke; it is made anew.
+    /// The connection broke, and the sender reconnects.
     Broke {
-        /// How far it had come, in bytes.
+        /// The bytes transferred so far.
         at: u64,
-        /// Why.
+        /// The error message.
         why: String,
     },
-    /// It is across, checked and kept.
+    /// The snapshot is transferred, verified and stored.
     Done,
-    /// It was given up.
+    /// The transfer was abandoned.
     Failed {
-        /// Why.
+        /// The error message.
         why: String,
     },
 }
 
 impl Job {
-    /// Decides, and gives the event that tells the member.
+    /// Runs the decision, and returns the event that reports its result to the member.
     #[must_use]
     pub fn run(self) -> Event {
         Event::JobDone(Box::new(self.execute()))

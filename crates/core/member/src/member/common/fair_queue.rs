@@ -1,4 +1,7 @@
-//! Start-time fair queuing: flows take turns by the cost of their items. It may not know what an item is.
+//! Start-time fair queuing: each *flow*, a FIFO queue of items with one key, gets an equal share of the total cost.
+//!
+//! A flow's *place* is its virtual start time, with a sequence number for ties. The flow with the lowest place is
+//! served next, and the item's cost is added to its start time. A *slot* is an index into the list of flows.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -7,11 +10,11 @@ use std::hash::Hash;
 
 use crate::NumberMap;
 
-/// Parts of one unit of cost, so that dividing it among many flows leaves something.
+/// Units of virtual time for each unit of cost, so that a cost divided among many flows does not round to zero.
 const SCALE: u64 = 1024;
 /// The virtual time of urgent flows. That of all others is later.
 const URGENT: u64 = 0;
-/// Items for which a free slot keeps its memory.
+/// The largest capacity, in items, that a free slot keeps allocated.
 const KEPT_ITEMS: usize = 16;
 /// Slots that an empty queue keeps.
 const KEPT_SLOTS: usize = 256;
@@ -30,9 +33,9 @@ pub(in crate::member) struct FairQueue<K, T> {
     slots: NumberMap<K, usize>,
     free: Vec<usize>,
     order: BinaryHeap<Reverse<(Place, usize)>>,
-    /// The virtual time: the cost that one flow has had, had it waited all the time.
+    /// The virtual time: the service that a flow would have received if it had never been empty.
     now: u64,
-    /// Places that were given. It keeps flows of equal time in the order of their coming.
+    /// The last sequence number of a place. It keeps flows with equal start times in arrival order.
     placed: u64,
 }
 
@@ -69,7 +72,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.flow(key, self.now).push_front(item);
     }
 
-    /// Takes the next item, and charges its flow what `cost` says.
+    /// Removes the next item, and charges its `cost` to its flow.
     pub(in crate::member) fn pop(&mut self, cost: impl FnOnce(&T) -> u64) -> Option<T> {
         let mut first = self.order.peek_mut()?;
         let Reverse(((start, _), slot)) = *first;
@@ -91,7 +94,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         Some(item)
     }
 
-    /// An item of this flow cost more than was charged.
+    /// Charges a flow an additional cost, which became known after `pop`.
     pub(in crate::member) fn charge(&mut self, key: K, cost: u64) {
         let cost = cost.saturating_mul(SCALE);
         if let Some(&slot) = self.slots.get(&key) {
@@ -171,7 +174,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.free.push(slot);
     }
 
-    /// Brings the flow whose turn it is to the top of `order`. An empty queue gives back the memory of a burst.
+    /// Updates stale places until the top of `order` is current. An empty queue frees the memory of a burst.
     fn settle(&mut self) {
         while let Some(mut first) = self.order.peek_mut() {
             let Reverse((place, slot)) = *first;
@@ -190,7 +193,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
 mod tests {
     use super::*;
 
-    /// Items are their flow and their cost.
+    /// Pops an item, which is a pair of flow and cost, and returns its flow.
     fn take(queue: &mut FairQueue<u32, (u32, u64)>) -> u32 {
         queue.pop(|item| item.1).expect("an item waits").0
     }

@@ -1,4 +1,4 @@
-//! One call of a protocol for a decision, on the core thread or on another one. It may not know what becomes of the decision.
+//! One call of a protocol for a decision. The call runs on the core thread, or as a [`Job`] in the background.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::request::Request;
 use crate::containment::{Interruption, contain};
 use crate::{Context, Limits, Protocol, Step};
 
-/// What is to be decided.
+/// The subject of a decision.
 #[derive(Clone)]
 pub(in crate::member) enum Task {
     /// The next step of a request.
@@ -25,11 +25,11 @@ pub(in crate::member) struct Call {
     pub(in crate::member) unix_milliseconds: u64,
     /// The cost at which the call is interrupted.
     pub(in crate::member) limit: u64,
-    /// Rows beyond which a deletion is only written into the delta.
+    /// A deletion of more rows than this is postponed: it is written into the delta, but not yet applied to the state.
     pub(in crate::member) deleted_at_once: usize,
 }
 
-/// What a call decided.
+/// The result of a successful call.
 #[derive(Clone)]
 pub(in crate::member) struct Decided {
     /// None for an expiry.
@@ -40,7 +40,7 @@ pub(in crate::member) struct Decided {
 }
 
 impl Task {
-    /// Decides on `state`, which is of no use after an error.
+    /// Calls the protocol on `state`. After an error, the caller must discard `state`.
     pub(in crate::member) fn run(
         &self,
         protocol: &dyn Protocol,
@@ -52,7 +52,8 @@ impl Task {
             let mut transaction = state.begin(call.unix_milliseconds);
             transaction.postpone_above(call.deleted_at_once);
             transaction.keep_decisions(limits.decision_records);
-            // Half of a change leaves room for the last item, and for the edits around the bytes.
+            // Half of `change_bytes` leaves room for the item that exceeds the budget, and for the encoding of the
+            // edits.
             transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);
             let step = match self {
                 Task::Request(request) => {
@@ -82,10 +83,10 @@ pub struct Job {
     pub(in crate::member) limits: Limits,
 }
 
-/// What a [`Job`] came to.
+/// The result of a [`Job`].
 #[derive(Clone)]
 pub struct JobResult {
-    /// That of the job. It is random, so that no later leader takes the result for its own.
+    /// The job's number. It is random, so that a later leader does not mistake the result for one of its own jobs.
     pub(in crate::member) number: u64,
     pub(in crate::member) decided: Result<Decided, Interruption>,
     pub(in crate::member) work: Work,

@@ -1,4 +1,4 @@
-//! The member's one source of randomness: seeded by whoever starts it, so that the same seed gives the same run.
+//! The member's only source of randomness. The caller supplies the seed, so the same seed gives the same run.
 
 /// SplitMix64 (Steele, Lea, Flood 2014): small, fast, seeded; good enough for ids, not for secrets.
 #[derive(Clone, Debug)]

@@ -8,16 +8,17 @@ use raft::NodeId;
 use crate::message::LeaderResponse;
 use crate::{ProtocolId, StreamId};
 
-/// Who asked a question: a member (perhaps the leader itself) under its number.
+/// The member that sent a request, which may be the leader itself, and its number for that request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::member) struct Requester {
     pub(in crate::member) member: NodeId,
     pub(in crate::member) number: u64,
 }
 
-/// An answer for a member.
+/// A response with its recipient.
 pub(in crate::member) type Response = (Requester, LeaderResponse);
-/// What any request costs, as [`state::Work::cost`] counts. Its connection is charged for work only beyond that.
+/// The base cost of each request, in units of [`state::Work::cost`]. A connection is charged for a decision's work only
+/// if that work exceeds the base cost.
 pub(super) const REQUEST_COST: u64 = 32;
 /// Bytes of a request that cost as much as a row.
 const BYTES_PER_COST: u64 = 256;
@@ -29,7 +30,7 @@ pub(in crate::member) struct Request {
     pub(in crate::member) protocol: ProtocolId,
     pub(in crate::member) flow: Flow,
     pub(in crate::member) bytes: Bytes,
-    /// When it came, in nanoseconds.
+    /// When the request arrived, in nanoseconds.
     pub(in crate::member) arrived: u64,
     /// When its first step began, in nanoseconds. Only traces show it.
     pub(in crate::member) began: Option<u64>,
@@ -52,7 +53,7 @@ impl Request {
         Request { asker, protocol, flow, bytes, arrived, began: None, cursor: Bytes::new(), is_urgent: false }
     }
 
-    /// Whether a step of it was decided. Then nobody may ask for it again.
+    /// Whether a step of the request was decided. Such a request must not be retried.
     pub(in crate::member) fn is_begun(&self) -> bool {
         !self.cursor.is_empty()
     }
@@ -66,7 +67,7 @@ impl Request {
     }
 }
 
-/// Requests that keep their order and share their turns: those of a stream, or else those of a connection.
+/// The unit of fair queuing, whose requests keep their order: a stream, or else a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::member) enum Flow {
     Stream(StreamId),

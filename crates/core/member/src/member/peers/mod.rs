@@ -82,12 +82,12 @@ impl Connections {
         self.absent.retain(|id, _| membership.contains(*id));
     }
 
-    /// Whether a peer understands what came with peer protocol 7.
+    /// Whether a peer supports the messages of [`BACKGROUND_VERSION`].
     pub(super) fn is_recent(&self, peer: NodeId) -> bool {
         self.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
     }
 
-    /// Whether this member and a peer both know the messages of a repair.
+    /// Whether this member and a peer both support [`crate::RepairMessage`].
     pub(super) fn speaks_repair(&self, environment: &Environment, peer: NodeId) -> bool {
         let theirs = self.of(peer).map_or(0, |release| release.newest);
         theirs.min(environment.options.peer_version) >= REPAIR_VERSION
@@ -99,7 +99,7 @@ impl Connections {
         release.map(|release| (release.name.clone(), release.newest))
     }
 
-    /// Tells the peers whether this member is unfit to lead.
+    /// Reports to the peers whether this member is unfit to lead.
     pub(super) fn announce_fitness(&self, environment: &mut Environment, is_unfit: bool) {
         for &peer in &self.connected {
             if self.of(peer).is_some_and(|release| release.newest >= QUESTIONS_VERSION) {
@@ -108,7 +108,8 @@ impl Connections {
         }
     }
 
-    /// A peer's own report. It holds until the next one, or until the connection is lost.
+    /// Records whether a peer reports itself as unfit to lead. The caller clears the report when the connection is
+    /// lost.
     ///
     /// Returns whether the report differs from the previous one.
     #[must_use]

@@ -31,7 +31,7 @@ impl Reports {
         self.quota.explain_quota_refusals(environment, machine, now);
     }
 
-    /// Whether this drain must report the status. If so, the status counts as reported.
+    /// Whether this turn must report the status. If so, the status counts as reported.
     #[must_use]
     pub(super) fn take_status_due(&mut self, environment: &mut Environment, now: Now) -> bool {
         let is_due =
@@ -43,7 +43,7 @@ impl Reports {
     }
 }
 
-/// Puts the protocol's name into the refusals of this turn.
+/// Adds the protocol's name to each [`Reason::UnknownProtocol`] of this turn.
 pub(super) fn name_unknown_protocols(environment: &mut Environment) {
     for (_, answer) in &mut environment.effects.answers {
         if let Err(Failure::NotApplied(Reason::UnknownProtocol(protocol))) = answer {

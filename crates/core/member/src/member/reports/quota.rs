@@ -7,10 +7,10 @@ use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::{DiaryKind, Failure, Limits, Now, ProtocolId, Reason, Usage};
 
-/// The diary tells of refusals of one protocol's requests at most this often.
+/// The shortest interval between diary entries about one protocol's refused requests, in nanoseconds.
 const REFUSALS_NOTED_EVERY: u64 = 300_000 * MILLISECOND;
 
-/// How full the state was when that was last looked at.
+/// The size of the state relative to the quotas, at the last check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum QuotaState {
     #[default]
@@ -20,8 +20,8 @@ enum QuotaState {
 }
 
 impl QuotaState {
-    /// Looks again; what is to be written in the diary if that changed. A mark counts as left only a little below it, so
-    /// that a state that stays near it does not fill the diary.
+    /// Updates the value for a state of `bytes`, and returns a diary entry if it has changed. The value falls only when
+    /// the size is 1/32 below a quota, so that a size near the quota does not flood the diary.
     fn look(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
         let soft = limits.quota_soft_bytes;
         let hard = limits.quota_hard_bytes;
@@ -58,7 +58,7 @@ impl QuotaState {
 #[derive(Default)]
 pub(super) struct QuotaWarnings {
     fill: QuotaState,
-    /// When the diary last told of a refused request of each protocol, in nanoseconds.
+    /// The time of the last diary entry about each protocol's refused requests, in nanoseconds.
     refusals_noted: BTreeMap<Option<ProtocolId>, u64>,
 }
 
@@ -73,8 +73,8 @@ impl QuotaWarnings {
         }
     }
 
-    /// Adds to each refusal by the quota among the answers which limit it is and which protocols hold the bytes. The diary tells it
-    /// too, because some protocols can send their clients only a code.
+    /// Adds the exceeded limit and the usage by protocol to each quota refusal of this turn. The diary also records the
+    /// refusal, because some protocols can send their clients only an error code.
     pub(super) fn explain_quota_refusals(&mut self, environment: &mut Environment, machine: &StateMachine, now: Now) {
         for (_, answer) in &mut environment.effects.answers {
             let Err(Failure::NotApplied(reason) | Failure::Unknown(reason)) = answer else { continue };
@@ -83,7 +83,7 @@ impl QuotaWarnings {
             let protocol = details.protocol;
             let all = &details.usage.0;
             let own = all.iter().find(|usage| Some(usage.protocol) == protocol);
-            // The leader names only the value. An import reaches the limit of a protocol other than its own.
+            // The leader sends only the limit's value. An import can exceed the limit of a protocol other than its own.
             let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
             let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
             let is_shared = *limit == environment.options.limits.quota_hard_bytes;
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_told_once_when_they_are_crossed_and_once_when_they_are_left() {
+    fn each_crossing_of_a_quota_is_reported_once() {
         let limits = Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..Limits::default() };
         let mut fill = QuotaState::default();
         let mut told = Vec::new();

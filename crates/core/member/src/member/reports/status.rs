@@ -1,4 +1,4 @@
-//! Assembly of the member's status. Nothing is decided by it.
+//! Assembly of the member's status. No decision depends on it.
 
 use raft::{NodeId, RaftStatus, Role};
 
@@ -30,7 +30,7 @@ pub(in crate::member) fn members(
     let certain = membership_state.members();
     let mut known: Vec<&MemberAddress> = certain.list.iter().map(|entry| &entry.address).collect();
     if known.is_empty() {
-        // Nothing is known for certain yet but what the configuration says.
+        // No membership is committed yet, so show the configured members.
         known = environment.options.members.iter().collect();
     }
     let members = known.into_iter().map(|member| MemberStatus {
@@ -68,6 +68,7 @@ pub(in crate::member) fn counters(
     }
 }
 
+/// Explains why this member shows no leader although it knows one, for [`crate::Status::stall`].
 pub(in crate::member) fn stall_in_words(
     environment: &Environment,
     consensus: &Consensus,
@@ -79,9 +80,11 @@ pub(in crate::member) fn stall_in_words(
     Some(format!("{} leads in term {}, but {why}", environment.diary.name(leader), consensus.soft_state().term.0))
 }
 
-/// Whom clients are told of. Whoever is not to be served here is to look for another member, and so is one whose member
-/// asks for an election: the leader that it knew of may lead on, but not for it. That it is connected again says nothing,
-/// for its process may be another one; what it says as a leader does.
+/// The leader to show to clients. `None` makes them look for another member.
+///
+/// A member with a diverged state or a conflicting log shows no leader. Neither does a pre-candidate, which has lost
+/// contact with its leader. A new connection is not enough, because the peer may have restarted. Only a message that
+/// the peer sends as leader counts.
 pub(in crate::member) fn leader_in_reach(consensus: &Consensus, diverged: bool) -> Option<NodeId> {
     let serves = !diverged && consensus.conflict().is_none();
     consensus.soft_state().leader.filter(|_| serves && consensus.soft_state().role != Role::PreCandidate)

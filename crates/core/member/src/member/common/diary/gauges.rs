@@ -1,4 +1,6 @@
-//! Recent latencies of the disk and of the peers, for the diary. Nothing is ever decided by it.
+//! Recent latencies of the disk and of the peers, for the diary. No decision depends on them.
+//!
+//! Times are in nanoseconds unless stated otherwise.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,14 +10,14 @@ use crate::clock::MILLISECOND;
 use crate::diary::DiskFacts;
 use crate::{Histogram, Now};
 
-/// The longest sync is that of the present span and the one before.
+/// The length of a measuring window. The worst sync is the maximum over the current and the previous window.
 const WORST_SPAN: u64 = 30_000 * MILLISECOND;
-/// How often the peers are asked.
+/// The interval between pings.
 const PING_EVERY: u64 = 1_000 * MILLISECOND;
-/// After which a peer is asked once more that has not answered: its end of the connection may not have stood yet when the
-/// ping came, and then nothing went back.
+/// The time after which an unanswered ping is repeated. The peer may have received the ping before its own connection
+/// was ready, and then sent no response.
 const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
-/// A round trip older than this tells nothing of the present.
+/// The age beyond which a round trip is no longer reported.
 const ROUND_TRIP_AGE_MAX: u64 = 10_000 * MILLISECOND;
 
 /// How long writes of the log take.
@@ -25,12 +27,12 @@ pub(super) struct Disk {
     worst: u64,
     worst_before: u64,
     span_began: u64,
-    /// Writes that are not known to be durable, and when they were handed out; bounded by what is in flight.
+    /// The writes in flight, each with its start time.
     waiting: VecDeque<(Ticket, u64)>,
 }
 
 impl Disk {
-    /// The log writer took so long, in nanoseconds: for its newest write, and at the most since it last told.
+    /// Records the duration of the newest write, and of the slowest write since the last report.
     pub(super) fn synced(&mut self, newest: u64, worst: u64, now: Now) {
         let elapsed = now.nanoseconds.saturating_sub(self.span_began);
         if elapsed >= WORST_SPAN {
@@ -42,7 +44,7 @@ impl Disk {
         self.worst = self.worst.max(worst).max(newest);
     }
 
-    /// A write was handed out.
+    /// Records the start of a write.
     pub(super) fn began(&mut self, ticket: Ticket, now: Now) {
         self.waiting.push_back((ticket, now.nanoseconds));
     }
@@ -79,22 +81,22 @@ pub(super) struct RoundTrips {
     asked: BTreeMap<NodeId, PendingPing>,
     /// The newest round trip, and when it ended.
     newest: BTreeMap<NodeId, (u64, u64)>,
-    /// All of them.
+    /// All round trips to each peer.
     all: BTreeMap<NodeId, Histogram>,
 }
 
-/// A peer that was asked.
+/// An unanswered ping.
 #[derive(Clone, Copy, Debug)]
 struct PendingPing {
-    /// The newest ping, and when it left.
+    /// The number of the newest ping, which was sent at the time `at`.
     number: u64,
     at: u64,
-    /// When the first left that was not answered.
+    /// When the first unanswered ping was sent.
     since: u64,
 }
 
 impl RoundTrips {
-    /// Whether it is time to ask, and under which number. Whom an earlier ping still waits for is asked again only after a while.
+    /// Starts a round of pings if one is due, and returns its number.
     pub(super) fn due(&mut self, now: Now) -> Option<u64> {
         if now.nanoseconds < self.due {
             return None;
@@ -104,12 +106,13 @@ impl RoundTrips {
         Some(self.last_number)
     }
 
-    /// Somebody is there who was not asked yet.
+    /// Makes the next round due at once, for a newly connected peer.
     pub(super) fn ask_soon(&mut self) {
         self.due = 0;
     }
 
-    /// Whether a ping is to be sent to this peer, which is connected.
+    /// Returns whether to ping this connected peer, and records the ping if so. An unanswered ping blocks the next one
+    /// for [`ASK_AGAIN`].
     pub(super) fn ask(&mut self, peer: NodeId, number: u64, now: Now) -> bool {
         let at = now.nanoseconds;
         let waiting = self.asked.get(&peer).copied();
@@ -132,7 +135,7 @@ impl RoundTrips {
         }
     }
 
-    /// What is under way to this peer will not be answered.
+    /// Forgets the pending ping of a peer whose connection was lost.
     pub(super) fn lost(&mut self, peer: NodeId) {
         self.asked.remove(&peer);
     }
@@ -148,7 +151,7 @@ impl RoundTrips {
         (now.nanoseconds.saturating_sub(at) <= ROUND_TRIP_AGE_MAX).then(|| microseconds(took))
     }
 
-    /// How long the ping that this peer has not answered yet is under way, in microseconds.
+    /// The age of the oldest unanswered ping to this peer, in microseconds.
     pub(super) fn unanswered(&self, peer: NodeId, now: Now) -> Option<u64> {
         self.asked.get(&peer).map(|asked| microseconds(now.nanoseconds.saturating_sub(asked.since)))
     }
@@ -169,14 +172,14 @@ mod tests {
         let mut asked = Vec::new();
         let at = |second: u64| Now { nanoseconds: second * 1_000 * MILLISECOND, unix_milliseconds: 0 };
         for second in 1..12 {
-            let number = round_trips.due(at(second)).expect("it is asked every second");
+            let number = round_trips.due(at(second)).expect("a ping is due every second");
             if round_trips.ask(peer, number, at(second)) {
                 asked.push((second, number));
             }
         }
         assert_eq!(asked, [(1, 1), (6, 6), (11, 11)]);
-        assert_eq!(round_trips.unanswered(peer, at(12)), Some(11_000_000), "since the first");
-        // The newest counts, from when it left.
+        assert_eq!(round_trips.unanswered(peer, at(12)), Some(11_000_000), "measured from the first ping");
+        // Only the response to the newest ping counts, measured from that ping.
         round_trips.answered(peer, 6, at(12));
         assert_eq!(round_trips.all(peer).count(), 0);
         round_trips.answered(peer, 11, at(12));

@@ -1,14 +1,14 @@
-//! Sampling of repeated diary entries: only the 1st, 2nd, 4th, 8th … is written, each with its number. It may not know what the
-//! things are.
+//! Sampling of repeated diary entries. A *series* is a run of entries of one kind whose texts differ only in numbers.
+//! Only its 1st, 2nd, 4th, 8th … entry is written.
 
 use std::collections::BTreeMap;
 
 use crate::clock::MILLISECOND;
 use crate::{DiaryKind, Now};
 
-/// A series ends when it pauses for so long.
+/// A series ends after this many nanoseconds without an entry.
 const PAUSE: u64 = 60_000 * MILLISECOND;
-/// Series that are told apart; beyond it all are forgotten, and the worst is that something is written down again.
+/// The limit of tracked series. At the limit all series restart, which only causes some extra entries.
 const SERIES_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]
@@ -23,8 +23,7 @@ struct Series {
 }
 
 impl DiarySampler {
-    /// Counts this; the number it has in its series if it is to be written down. Texts that differ only in numbers
-    /// are the same thing.
+    /// Counts an entry. Returns its position in its series if the entry should be written.
     pub(super) fn count(&mut self, kind: DiaryKind, text: &str, now: Now) -> Option<u64> {
         if self.series.len() >= SERIES_MAX {
             self.series.clear();
@@ -38,7 +37,7 @@ impl DiarySampler {
         series.count.is_power_of_two().then_some(series.count)
     }
 
-    /// These kinds of things begin anew.
+    /// Restarts the series of the kinds that `begins_anew` selects.
     pub(super) fn forget(&mut self, begins_anew: impl Fn(DiaryKind) -> bool) {
         self.series.retain(|&(kind, _), _| !begins_anew(kind));
     }

@@ -1,4 +1,4 @@
-//! Text of Raft's events for the diary, with the members' names. It may not know any time, nor what was seen.
+//! Text of Raft's events for the diary, with the members' names.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ impl Names {
         Names(names)
     }
 
-    /// These names hold from now on, if there are any.
+    /// Replaces the names, unless `names` is empty.
     pub(super) fn learn(&mut self, names: BTreeMap<NodeId, String>) {
         if !names.is_empty() {
             self.0 = names;
@@ -39,7 +39,7 @@ impl Names {
         listed(&self.all_of(ids))
     }
 
-    /// Why a vote is refused; "it" is the one who refuses.
+    /// Describes the refusal of a vote. In the text, "it" is the refusing member.
     pub(super) fn vote_refusal(&self, why: VoteRefusal) -> String {
         match why {
             VoteRefusal::TermPassed(term) => format!("it is in term {} already", term.0),
@@ -55,7 +55,7 @@ impl Names {
         }
     }
 
-    /// Why a request of the core came to nothing.
+    /// Describes why Raft refused a request.
     pub(super) fn refusal(&self, why: RaftRefusal) -> String {
         match why {
             RaftRefusal::NotLeader { hint: Some(leader) } => format!("{} is the leader now", self.of(leader)),
@@ -95,7 +95,7 @@ impl Names {
         }
     }
 
-    /// Who takes part: "voters m1, m2 and m3; learner m4".
+    /// Describes a membership: "voters m1, m2 and m3; learner m4".
     pub(super) fn membership(&self, membership: &Membership) -> String {
         let set = |ids: &BTreeSet<NodeId>| self.listed(&ids.iter().copied().collect::<Vec<_>>());
         let mut words = format!("voters {}", set(&membership.voters));
@@ -122,12 +122,12 @@ fn listed(names: &[String]) -> String {
     }
 }
 
-/// An entry's place for people.
+/// Describes a log ID: "entry 7 of term 2".
 pub(in crate::member) fn place(id: LogId) -> String {
     format!("entry {} of term {}", id.index.0, id.term.0)
 }
 
-/// Why leadership is handed over; "it" is the one who does.
+/// Describes the cause of a leadership transfer.
 pub(super) fn transfer(why: TransferCause) -> &'static str {
     match why {
         TransferCause::Asked => "requested",
@@ -144,7 +144,7 @@ pub(super) fn election_kind(kind: ElectionKind) -> &'static str {
     }
 }
 
-/// How an asking for votes ended, told of the one who asked.
+/// Describes the outcome of a pre-vote or an election, with the candidate as the subject.
 pub(super) fn tally_end(end: TallyEnd, kind: ElectionKind, term: u64) -> String {
     let kind = election_kind(kind);
     match end {

@@ -1,5 +1,7 @@
-//! Writer of the election diary: events and their causes, in words and numbers. The core gives the facts, this file adds names,
-//! times, and what the disk and the peers were like. Nothing is ever decided by it.
+//! Writer of the diary. Raft reports events and their causes. This file adds names, times, and the latencies of the
+//! disk and the peers. No decision depends on the diary.
+//!
+//! Times are in nanoseconds unless stated otherwise.
 
 mod raft_events;
 #[cfg(test)]
@@ -16,15 +18,15 @@ use crate::clock::MILLISECOND;
 use crate::diary::{Facts, PeerFacts};
 use crate::{DiaryEntry, DiaryKind, Histogram, MemberRole, Now, PeerMessage, RoleChange};
 
-/// Changes of role that are remembered.
+/// The number of role changes that the status keeps.
 const CHANGES_MAX: usize = 64;
-/// A turn that comes so late means that the member itself was not running.
+/// A turn that is late by this time counts as a pause of the process.
 const PAUSE_MIN: u64 = 250 * MILLISECOND;
-/// So many leases that run out within [`STORM_SPAN`] are worth an entry.
+/// The number of lease expiries within [`STORM_SPAN`] that gets a diary entry.
 const STORM_MIN: u64 = 16;
 const STORM_SPAN: u64 = 1_000 * MILLISECOND;
 
-/// The member's memory of what it saw of the others, and what came of it.
+/// Collects the member's observations, and turns events into diary entries.
 #[derive(Clone, Debug)]
 pub(in crate::member) struct DiaryWriter {
     own: NodeId,
@@ -33,21 +35,21 @@ pub(in crate::member) struct DiaryWriter {
     term: u64,
     role: raft::Role,
     leader: Option<NodeId>,
-    /// Where its log ended when it was started.
+    /// The last entry of the log at the member's start.
     log_end: raft::LogId,
     changes: VecDeque<RoleChange>,
     heard: BTreeMap<NodeId, u64>,
     lost: BTreeMap<NodeId, u64>,
-    /// Broken connections that are not told yet.
+    /// The peers whose lost connection has no diary entry yet.
     lost_untold: BTreeSet<NodeId>,
     connected: BTreeSet<NodeId>,
     /// When this member began to campaign, if it does.
     campaign: Option<u64>,
-    /// What the voters said to it last.
+    /// The votes of this member's last pre-vote or election.
     tally: Option<Facts>,
     leader_changes: u64,
     last_leader: Option<NodeId>,
-    /// Leases that ran out since the time given.
+    /// The number of recently expired leases, and the time of the first of these expiries.
     expired: (u64, u64),
     disk: Disk,
     round_trips: RoundTrips,
@@ -87,12 +89,12 @@ impl DiaryWriter {
         }
     }
 
-    /// The members have these names by now.
+    /// Updates the names of the members.
     pub(in crate::member) fn rename(&mut self, names: BTreeMap<NodeId, String>) {
         self.names.learn(names);
     }
 
-    /// A turn begins that was due at `deadline` (nanoseconds) at the latest.
+    /// Starts a turn. Records a pause if the turn begins long after its `deadline`.
     pub(in crate::member) fn turn(&mut self, now: Now, deadline: u64) {
         let before = std::mem::replace(&mut self.now, now).nanoseconds;
         if now.nanoseconds.saturating_sub(deadline.max(before)) < PAUSE_MIN {
@@ -109,7 +111,7 @@ impl DiaryWriter {
         self.heard.insert(peer, self.now.nanoseconds);
     }
 
-    /// The connection to this peer stands.
+    /// Records a new connection to this peer.
     pub(in crate::member) fn connected(&mut self, peer: NodeId) {
         self.connected.insert(peer);
         self.round_trips.ask_soon();
@@ -122,11 +124,11 @@ impl DiaryWriter {
         self.lost.insert(peer, self.now.nanoseconds);
         self.connected.remove(&peer);
         self.round_trips.lost(peer);
-        // The core may have more to say of it.
+        // The entry waits until `take`, because Raft may report the more specific loss of the leader.
         self.lost_untold.insert(peer);
     }
 
-    /// A write was handed out.
+    /// Records the start of a write to the log.
     pub(in crate::member) fn began_to_write(&mut self, ticket: Ticket) {
         self.disk.began(ticket, self.now);
     }
@@ -136,12 +138,12 @@ impl DiaryWriter {
         self.disk.ended(ticket);
     }
 
-    /// The log writer took so long, in nanoseconds: for its newest write, and at the most since it last told.
+    /// Records the duration of the newest write, and of the slowest write since the last report.
     pub(in crate::member) fn synced(&mut self, newest: u64, worst: u64) {
         self.disk.synced(newest, worst, self.now);
     }
 
-    /// Questions for a sign of life that are due now, so that round trips are known when they matter.
+    /// Returns the pings that are due. Regular pings ensure that an entry about a fault has recent round trips.
     pub(in crate::member) fn pings(&mut self) -> Vec<(NodeId, PeerMessage)> {
         let Some(number) = self.round_trips.due(self.now) else { return Vec::new() };
         let connected = self.connected.iter().copied();
@@ -154,12 +156,12 @@ impl DiaryWriter {
         self.round_trips.answered(peer, number, self.now);
     }
 
-    /// How long a peer took to answer pings, all of them.
+    /// All round-trip times of pings to a peer.
     pub(in crate::member) fn round_trips(&self, peer: NodeId) -> Histogram {
         self.round_trips.all(peer)
     }
 
-    /// Leases ran out.
+    /// Counts expired leases, and writes one entry for a burst of them.
     pub(in crate::member) fn expired(&mut self, count: u64) {
         if count > 0 {
             if self.expired.0 == 0 {
@@ -181,17 +183,17 @@ impl DiaryWriter {
         }
     }
 
-    /// Writes down what needs no more than a sentence.
+    /// Writes an entry that consists only of text.
     pub(in crate::member) fn note(&mut self, kind: DiaryKind, text: String) {
         self.write(kind, text, Facts::default());
     }
 
-    /// What was written since this was last called.
+    /// Returns the entries since the last call.
     pub(in crate::member) fn take(&mut self) -> Vec<DiaryEntry> {
         for peer in std::mem::take(&mut self.lost_untold) {
             self.connection_lost(peer, format!("lost the connection to {}", self.name(peer)));
         }
-        // What came before the first turn is told after the start itself.
+        // The entry about the start goes first, even if other events preceded the first turn.
         if let Some(start) = self.entries.iter().position(|entry| entry.kind == DiaryKind::Started) {
             self.entries[..=start].rotate_right(1);
         }
@@ -263,7 +265,7 @@ impl DiaryWriter {
         self.lost.get(&peer).map(|&lost| milliseconds(self.now.nanoseconds.saturating_sub(lost)))
     }
 
-    /// How long this member has been campaigning.
+    /// How long this member has been campaigning, in milliseconds.
     fn campaigning(&self) -> Option<u64> {
         self.campaign.map(|since| milliseconds(self.now.nanoseconds.saturating_sub(since)))
     }
@@ -314,7 +316,7 @@ impl DiaryWriter {
         }
     }
 
-    /// What a cause says in numbers.
+    /// The structured data of a cause.
     fn facts_of(&self, cause: &Cause) -> Facts {
         let of_trigger = |trigger: &Trigger| match *trigger {
             Trigger::TimedOut { leader: Some(leader) } => Facts {
@@ -373,7 +375,7 @@ impl DiaryWriter {
     }
 }
 
-/// Kinds of which one after another may come for hours: see [`DiarySampler`].
+/// Whether entries of this kind can repeat for hours, and are therefore sampled: see [`DiarySampler`].
 fn comes_in_series(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     is_of_elections(kind)
@@ -388,14 +390,14 @@ fn is_of_elections(kind: DiaryKind) -> bool {
         || matches!(kind, Kind::Vote | Kind::Refusal)
 }
 
-/// Kinds of which people will ask: and what were the disk and the network like?
+/// Whether entries of this kind include the latencies of the disk and the peers.
 fn asks_for_conditions(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     matches!(kind, Kind::Campaign | Kind::PreVoteFailed | Kind::ElectionFailed | Kind::Leader | Kind::StepDown)
         || matches!(kind, Kind::Transfer | Kind::TransferFailed | Kind::Disk | Kind::Paused)
 }
 
-/// Rounded to the nearest: a third of a millisecond is "0 ms", which is true enough for people.
+/// Converts to the nearest millisecond.
 fn milliseconds(nanoseconds: u64) -> u64 {
     (nanoseconds + MILLISECOND / 2) / MILLISECOND
 }

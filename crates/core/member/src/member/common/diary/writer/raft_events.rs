@@ -1,4 +1,4 @@
-//! Diary entries for the events of Raft: one entry for each event, none left out.
+//! Diary entries for the events of Raft.
 
 use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, TransferCause, Trigger, VoteRefusal};
 
@@ -8,7 +8,7 @@ use crate::diary::{DiaryCause, Facts};
 use crate::member::common::diary::text::{election_kind, place, tally_end, transfer};
 
 impl DiaryWriter {
-    /// Takes in what the core reports.
+    /// Records an event of Raft.
     pub(in crate::member) fn tell(&mut self, event: &RaftEvent) {
         match event {
             RaftEvent::RoleChanged(soft_state) => self.stands(soft_state),
@@ -84,7 +84,7 @@ impl DiaryWriter {
         self.write(kind, text, facts);
     }
 
-    /// Role, term or leader changed.
+    /// Records a change of role, term or leader.
     fn stands(&mut self, soft_state: &SoftState) {
         let campaigns = matches!(soft_state.role, raft::Role::PreCandidate | raft::Role::Candidate);
         if campaigns {
@@ -104,7 +104,7 @@ impl DiaryWriter {
         self.leader = soft_state.leader;
         self.remember(soft_state, because.clone());
         let (kind, text) = self.standing_in_words(soft_state, led, &because);
-        // A tally that failed has told this already, and more.
+        // The entry about the failed vote already covers this change, in more detail.
         let told = matches!(soft_state.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
         if !told {
             self.write(kind, text, facts);

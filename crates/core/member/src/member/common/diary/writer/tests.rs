@@ -1,4 +1,4 @@
-//! Every event and every cause of the core in the words of the diary, and what the diary adds to them.
+//! Tests of the diary: the text of each Raft event and cause, the added measurements, and the sampling.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ fn id(term: u64, index: u64) -> LogId {
     LogId::new(Term(term), Index(index))
 }
 
-/// The diary of m1, which heard m2 at 900 and lost the connection to it at 1000; it is 1012 now.
+/// The diary of m1 at 1012 ms. The last message of m2 arrived at 900 ms, and its connection was lost at 1000 ms.
 fn diary() -> DiaryWriter {
     let names = [M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into();
     let mut diary = DiaryWriter::new(M1, names, id(3, 9), at(0));
@@ -46,7 +46,7 @@ fn written(event: &RaftEvent) -> DiaryEntry {
     entries.remove(0)
 }
 
-/// One sample of each variant; a new one does not compile here until it has a line below.
+/// Numbers the variants. A new variant fails to compile here, as a reminder to add it to `samples`.
 fn variant_of(event: &RaftEvent) -> usize {
     match event {
         RaftEvent::RoleChanged(_) => 0,
@@ -174,7 +174,7 @@ fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
 }
 
 #[test]
-fn every_event_has_its_words() {
+fn every_event_has_a_text() {
     let samples = samples();
     let variants: BTreeSet<usize> = samples.iter().map(|(event, ..)| variant_of(event)).collect();
     assert_eq!(variants, (0..VARIANTS).collect(), "a sample of each");
@@ -206,7 +206,7 @@ fn number_of(cause: &Cause) -> usize {
 const CAUSES: usize = 14;
 
 #[test]
-fn every_cause_has_its_words() {
+fn every_cause_has_a_text() {
     let handed_over = |why| Cause::HandedOver { to: M2, why };
     let samples = [
         (Cause::Started, "just started"),
@@ -257,7 +257,7 @@ fn a_cause_is_also_written_as_a_type() {
 }
 
 #[test]
-fn every_refusal_has_its_words_and_no_member_is_called_by_its_number() {
+fn every_refusal_has_a_text_that_uses_member_names() {
     let names = Names::new([M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into());
     let votes = [
         VoteRefusal::TermPassed(Term(8)),
@@ -300,13 +300,13 @@ fn every_refusal_has_its_words_and_no_member_is_called_by_its_number() {
 }
 
 #[test]
-fn an_election_tells_its_cause_its_votes_and_the_conditions() {
+fn an_election_entry_has_cause_votes_and_latencies() {
     let mut diary = diary();
     diary.connected(M3);
     diary.synced(2_000_000, 9_000_000);
     diary.began_to_write(Ticket(4));
     let pings = diary.pings();
-    assert_eq!(pings, [(M3, PeerMessage::Ping { number: 1 })], "only who is connected");
+    assert_eq!(pings, [(M3, PeerMessage::Ping { number: 1 })], "only connected peers are pinged");
     diary.turn(at(1015), 1015 * MILLISECOND);
     diary.answered(M3, 1);
     let trigger = Trigger::ConnectionLost { leader: M2 };
@@ -321,13 +321,13 @@ fn an_election_tells_its_cause_its_votes_and_the_conditions() {
         silent: vec![M2],
     });
     diary.tell(&stands(raft::Role::Leader, Some(M1), Cause::Elected { trigger, votes: 2, voters: 3 }));
-    let leader = diary.take().pop().expect("was written");
+    let leader = diary.take().pop().expect("the election has an entry");
     assert_eq!(leader.kind, DiaryKind::Leader);
     assert_eq!(leader.text, "leads term 5: m2's connection was lost 20 ms ago; elected in 5 ms by 2 of 3");
     let facts = leader.facts;
     assert_eq!((facts.yes, facts.silent), (vec!["m1".to_owned(), "m3".to_owned()], vec!["m2".to_owned()]));
     assert_eq!((facts.took_milliseconds, facts.lost_milliseconds_ago), (Some(5), Some(20)));
-    let disk = facts.disk.expect("is known");
+    let disk = facts.disk.expect("the disk was measured");
     assert_eq!((disk.newest_microseconds, disk.worst_microseconds), (2_000, 9_000));
     assert_eq!(disk.waiting_microseconds, Some(8_000));
     assert_eq!(facts.peers["m3"].round_trip_microseconds, Some(3_000));
@@ -336,7 +336,7 @@ fn an_election_tells_its_cause_its_votes_and_the_conditions() {
 }
 
 #[test]
-fn stepping_down_is_told_apart_from_following() {
+fn stepping_down_and_following_have_different_kinds() {
     let mut diary = diary();
     let elected = Cause::Elected { trigger: Trigger::Alone, votes: 2, voters: 3 };
     diary.tell(&stands(raft::Role::Leader, Some(M1), elected));
@@ -351,7 +351,7 @@ fn stepping_down_is_told_apart_from_following() {
 }
 
 #[test]
-fn what_happens_for_hours_fills_no_diary() {
+fn repeated_events_are_sampled() {
     let mut diary = diary();
     let refused = RaftEvent::Refused {
         kind: ElectionKind::PreVote,
@@ -368,11 +368,11 @@ fn what_happens_for_hours_fills_no_diary() {
     assert_eq!(times, std::iter::once(None).chain(powers).collect::<Vec<_>>());
     diary.turn(at(2_100_000), 2_100_000 * MILLISECOND);
     diary.tell(&refused);
-    assert_eq!(diary.take().len(), 1, "after a pause it is news again");
+    assert_eq!(diary.take().len(), 1, "a pause restarts the series");
 }
 
 #[test]
-fn a_member_that_did_not_run_says_so() {
+fn a_late_turn_is_recorded_as_a_pause() {
     let mut diary = diary();
     diary.turn(at(1300), 1300 * MILLISECOND);
     assert_eq!(diary.take(), [], "woken when it was due");
@@ -399,7 +399,7 @@ fn the_longest_sync_is_forgotten_after_a_while() {
     let worst_after = |diary: &mut DiaryWriter, time: u64, took: u64| {
         diary.turn(at(time), time * MILLISECOND);
         diary.synced(took, took);
-        diary.disk.facts(diary.now).expect("is known").worst_microseconds
+        diary.disk.facts(diary.now).expect("the disk was measured").worst_microseconds
     };
     assert_eq!(worst_after(&mut diary, 2_000, 5_000_000), 5_000);
     assert_eq!(worst_after(&mut diary, 31_000, 1_000_000), 5_000);
