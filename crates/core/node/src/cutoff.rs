@@ -1,8 +1,8 @@
-//! Cutoffs, which freeze a handle's view just before the state meets a condition.
+//! Cutoffs. A *cutoff* freezes the state that a `Handle` shows (its *view*), just before that state meets a condition.
 //!
 //! Invariant: **a handle from `Handle::until` shows no state that meets its condition, and no later one.** The event
-//! loop tests the conditions before it publishes a state. So while an import replaces a protocol's tables, its front
-//! end reads no half-replaced data, however late its tasks stop.
+//! loop tests the conditions before it publishes a state. So while an import replaces a protocol's tables, the
+//! protocol's server reads no half-replaced data, however late its tasks stop.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 

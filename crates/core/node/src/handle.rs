@@ -57,7 +57,7 @@ pub struct Renewed {
     pub ttl_milliseconds: u64,
 }
 
-/// The parts that the handles share with the shell. Each part synchronizes itself.
+/// The parts that the handles share with the member's threads. Each part synchronizes itself.
 pub(crate) struct Shared {
     pub(crate) inbox: Inbox,
     pub(crate) view: ArcSwap<View>,
@@ -169,8 +169,8 @@ impl Handle {
         Handle { shared, share, cutoff: None, meter: None }
     }
 
-    /// The handle of a new connection. It has its own share of the memory, and its requests take turns with those of
-    /// the others.
+    /// The handle of a new connection. It has its own share of the memory, and its requests are scheduled fairly with
+    /// those of other connections.
     #[must_use]
     pub fn connection(&self, protocol: ProtocolId) -> Handle {
         Handle {
@@ -215,7 +215,7 @@ impl Handle {
         cutoff.wait().await;
     }
 
-    /// Resolves once the state meets a condition, as cheap as that of [`Handle::until`].
+    /// Resolves once the state meets `condition`, which must be cheap: see [`Handle::until`].
     pub async fn wait_for_state(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) {
         if let Some(handle) = self.until(condition) {
             handle.cut_off().await;
@@ -260,7 +260,8 @@ impl Handle {
     /// calls. When one of them fails, all later ones of that stream fail too: nothing overtakes a lost request.
     ///
     /// # Errors
-    /// The future resolves to [`Failure::NotApplied`] or [`Failure::Unknown`], never mixing the two.
+    /// The future resolves to [`Failure::NotApplied`] or [`Failure::Unknown`]. Only in the second case may the request
+    /// have taken effect.
     pub fn submit(&self, protocol: ProtocolId, stream: StreamId, request: Bytes) -> Pending<Reply> {
         if last_view(self.cutoff.as_ref()).is_some() {
             return Pending::failed(Failure::NotApplied(Reason::Stopping));
@@ -343,7 +344,8 @@ impl Handle {
         )
     }
 
-    /// Takes one step towards the addition of an empty member, if this member leads. It does not wait for the commit.
+    /// Handles the join request of a member with an empty disk. On the leader, it starts the next step of the join. It
+    /// does not wait for the commit.
     pub fn answer_join(&self, request: JoinRequest) -> Pending<JoinAnswer> {
         let event = |tag| Event::Join { tag, request: Box::new(request) };
         self.post(0, event, |answer, _| match answer {

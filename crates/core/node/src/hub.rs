@@ -9,8 +9,8 @@
 //!
 //! The event loop only publishes states. The hub's task reads their change feeds, and puts each matching change as a
 //! shared [`Notice`] into the bounded [`Mailbox`] of a connection. Each protocol has its own *dispatcher* for that, so
-//! it delays no other protocol. A *group* is the number of a protocol's tables, and a *token* names a watch in its
-//! mailbox.
+//! it delays no other protocol. A *group* is the number that all tables of one protocol share, and a *token* names a
+//! watch in its mailbox.
 //!
 //! A watch gets all its changes of a revision, or none. If they do not fit, the watch is *lost*: it ends with
 //! [`Delivery::Lost`], and its owner continues from the state's history.
@@ -118,8 +118,8 @@ impl Hub {
         self.show(view).for_each(|group| self.dispatchers[group].dispatch_all(view));
     }
 
-    /// Skips a state in each protocol whose watched tables have no new change. That saves a wake-up of the hub's task.
-    /// Returns false if a protocol still needs a dispatch. This call never blocks.
+    /// Marks `view` as dispatched for each protocol whose watched tables have no new change. That saves a wake-up of
+    /// the hub's task. Returns false if a protocol still needs a dispatch. This call never blocks.
     pub(crate) fn pass(&self, view: &State) -> bool {
         self.show(view).filter(|group| !self.dispatchers[*group].pass(view)).count() == 0
     }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: **while a turn is due, one thread of the event loop is responsible for it.** That thread runs the current
 //! turn, or was woken, or has made the turn due itself without a wake-up.
+//!
+//! A *turn* is one iteration of the event loop, which passes all queued events to the member.
 
 use std::collections::BTreeSet;
 use std::io;

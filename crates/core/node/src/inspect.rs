@@ -32,7 +32,7 @@ pub struct LogLine {
     pub what: &'static str,
     /// A description for operators.
     pub text: String,
-    /// For a release, the generation of the oldest segment that stays.
+    /// For a purge record, the generation of the oldest segment that stays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_generation: Option<u64>,
     /// The entries that it appends.
@@ -57,17 +57,17 @@ pub struct EntryLine {
 /// One change of a row, a lease or the history.
 #[derive(Clone, Debug, Serialize)]
 pub struct ChangeLine {
-    /// The revision it is part of, if its request makes one.
+    /// The state's revision after the change's transaction.
     pub revision: u64,
-    /// put, delete, delete of lease, grant, checkpoint, revoke, compact; place, withdraw, advance; or damage.
+    /// The kind: "put", "delete", "delete of lease", "grant", "checkpoint", "revoke" or "compact". Imports also have
+    /// "place", "withdraw" and "advance". An undecodable change is "damage".
     pub what: &'static str,
     /// The table by its name, or by its number if it is not known.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub table: String,
     /// The key, with bytes that are no printable ASCII escaped; the lease or the revision of other changes.
     pub key: String,
-    /// How many rows are deleted, if there are several: the one with the key and those that follow it, or the first of
-    /// a lease.
+    /// The number of rows of a bulk deletion. They start at `key`, or at the lease's first row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows: Option<u64>,
     /// Bytes of the value.
@@ -113,8 +113,8 @@ pub fn inspect_log(
         visit(line);
     });
     let summary = summary.map_err(io::Error::other)?;
-    // List the intact records after damage and in set-aside segments. A running member may remove those files
-    // meanwhile.
+    // List the intact records after damage and in the segments that a repair has kept. A running member may remove
+    // those files meanwhile.
     for file in segment_files(&mut folder).unwrap_or_default() {
         let Some(&offset) = breaks.get(&file.name).filter(|_| file.is_aside || summary.refusal.is_some()) else {
             continue;

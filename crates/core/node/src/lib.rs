@@ -59,7 +59,7 @@ pub use shell::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
 pub use view::View;
 // Faults of members that still answer heartbeats.
 pub use member::{DataLoss, DiskUsage, Finding, FindingKind};
-// Each protocol's use of the quota.
+// The diary, quotas, memory, and the start of a member.
 pub use diary::{DIARY_FOLDER, copy_diary, read_diary};
 pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
 pub use memory::{Charge, Memory, MemoryUse, Share};

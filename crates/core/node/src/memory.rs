@@ -11,6 +11,9 @@
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
 //! One message larger than a reserve may overdraw the common part, so long-lived charges, as of open streams, cannot
 //! block it.
+//!
+//! A *charge* is a number of bytes that is taken from the budget until it is dropped. To *overdraw* a part is to take
+//! more than its size.
 
 mod pool;
 #[cfg(test)]
@@ -108,8 +111,8 @@ impl Memory {
     }
 
     /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to
-    /// `after` bytes. Such charges overdraw the budget. A strict budget bounds them for all protocols together, beyond
-    /// a sixteenth for each.
+    /// `after` bytes. Such charges overdraw the budget. With `limits.memory_bytes`, a protocol gets more than a
+    /// sixteenth of the budget only while all protocols together stay within three quarters.
     #[must_use]
     pub fn has_room_to_keep(&self, before: usize, after: usize) -> bool {
         let held = || self.uses().values().map(|used| used.bytes).sum::<usize>();
@@ -196,7 +199,7 @@ impl Share {
     /// [`Share::reserve`] without waiting.
     ///
     /// # Errors
-    /// [`Reason::Overloaded`], which names the key.
+    /// [`Reason::Overloaded`], which names `limits.client_memory_bytes`.
     pub fn try_reserve(&self, bytes: usize) -> Result<Charge, Reason> {
         if let Some(part) = self.try_small(bytes).or_else(|| self.try_large(bytes)) {
             return Ok(self.charge_of(bytes, part));

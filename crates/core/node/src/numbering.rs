@@ -45,8 +45,8 @@ impl Options {
         self
     }
 
-    /// Writes the number that the ensemble gave this member into its data folder. The member is stopped, and nothing
-    /// was ever written to its log.
+    /// Writes the number that the ensemble gave this member into its data folder. The member must be stopped, and its
+    /// log must never have been written.
     ///
     /// # Errors
     /// The folder cannot be written, or holds a log. Nothing was changed then.

@@ -22,7 +22,7 @@ impl FileBudget {
     }
 
     fn of(limit: usize) -> FileBudget {
-        // The log, snapshots, backups, listeners, runtimes, and four connections for each peer.
+        // The member's own files: the log, snapshots, backups, listeners, runtimes, and four connections for each peer.
         let member = (limit / 4).clamp(96, 512);
         let port = (limit / 16).clamp(16, 256);
         FileBudget { admin: port, peer_handshakes: port, clients: limit.saturating_sub(member + 2 * port).max(1) }

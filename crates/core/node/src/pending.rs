@@ -1,4 +1,4 @@
-//! The future by which a front end awaits a reply from the event loop.
+//! The future by which a protocol's server awaits a reply from the event loop.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -25,7 +25,7 @@ pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
     cutoff: Option<Arc<Cutoff>>,
-    /// Only for the requests of clients.
+    /// Times a client's request. `None` for internal requests.
     stopwatch: Option<Box<Stopwatch>>,
     is_answered: bool,
 }

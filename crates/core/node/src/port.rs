@@ -8,7 +8,7 @@ use std::time::Duration;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 
-/// Connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
+/// The maximum number of connections that wait to be accepted. The system lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 
 /// A client whose machine vanished closes nothing. With these probes, its connection ends after two minutes. They begin
@@ -39,8 +39,8 @@ impl BoundPort {
     fn at(address: SocketAddr) -> io::Result<BoundPort> {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         // Linux lets sockets with `SO_REUSEADDR` share an address for as long as none of them listens. So the option is
-        // set only if closed connections of the last process may be in the way. A second socket then fails in
-        // `listen`.
+        // set only after a failed bind, which connections of the previous process in TIME_WAIT can cause. If two
+        // sockets then share the address, the second fails in `listen`.
         if socket.bind(address).is_err() {
             socket.set_reuseaddr(true)?;
             socket.bind(address)?;

@@ -1,7 +1,7 @@
-//! Requests between the front ends of different members, such as "can you reach this broker?".
+//! Requests between the protocol servers of different members, such as "can you reach this broker?".
 //!
 //! A *question* goes to all other members. Its *topic* selects the handler, and its bytes are opaque here. Questions
-//! use the peer connections, but neither the log nor the member's turns.
+//! use the peer connections, but neither the log nor the member's inbox.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -111,7 +111,8 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// The next answer. Each other member comes exactly once, at the deadline as [`PeerAnswer::Silent`].
+    /// The next answer. Each other member is returned exactly once. One that misses the deadline is returned as
+    /// [`PeerAnswer::Silent`].
     pub async fn next(&mut self) -> Option<(NodeId, PeerAnswer)> {
         loop {
             let first = *self.left.first()?;

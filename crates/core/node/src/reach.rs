@@ -41,8 +41,8 @@ impl Reach {
 }
 
 impl Handle {
-    /// Sets the processes of a protocol that only other members reach. While there are any, this member's priority does
-    /// not bring it the leadership. The caller repeats the call, for peers that connect later.
+    /// Sets the processes of a protocol that only other members reach. While there are any, this member's leader
+    /// priority has no effect. The caller repeats the call, for peers that connect later.
     pub fn set_unreached(&self, protocol: ProtocolId, processes: Vec<String>) {
         let mut reach = self.reach();
         if !processes.is_empty() {

@@ -2,7 +2,8 @@
 //!
 //! Invariant: **a member never serves a state that is older than one which it served before.** A start loads the newest
 //! snapshot, and only a leader knows for certain how much of the later log is committed. So protocols read
-//! [`Handle::view`] for a client only once the member has caught up, and the leader confirms each backup.
+//! [`Handle::view`] for a client only once the member has caught up, and the leader confirms that the state for a
+//! backup is current.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -13,10 +13,12 @@ use tracing::warn;
 
 use crate::LogThrottle;
 
-/// Addresses with up to this many connections count as equal: a member dials two lanes and a snapshot at once.
+/// An eviction treats all addresses with up to this many connections alike. A healthy peer opens three at once: for
+/// control messages, for entries and for a snapshot.
 const FEW: usize = 4;
 
-/// The address of each connection and the signal that closes it, by the number of its last use.
+/// The address of each connection and the signal that closes it, least recently used first. The key is the value of the
+/// counter `Slots::uses` at the connection's last use.
 type ByUse = BTreeMap<u64, (IpAddr, Arc<Notify>)>;
 
 /// Slots for the connections of one port.
@@ -41,7 +43,7 @@ pub struct Slot {
 }
 
 impl Slots {
-    /// `limit` slots, at least one. `port` is the name for the log.
+    /// Creates `limit` slots; `limit` must be at least 1. `port` names the port in log lines.
     #[must_use]
     pub fn new(port: &'static str, limit: usize) -> Arc<Slots> {
         Arc::new(Slots {
@@ -55,7 +57,8 @@ impl Slots {
         })
     }
 
-    /// A slot for a new connection from `address`. At the limit, it evicts another one and waits until that is dropped.
+    /// A slot for a new connection from `address`. At the limit, the call evicts another connection, and waits for a
+    /// free slot.
     pub async fn take(self: &Arc<Self>, address: IpAddr) -> Slot {
         let permit = match Arc::clone(&self.free).try_acquire_owned() {
             Ok(permit) => permit,

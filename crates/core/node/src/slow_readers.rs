@@ -27,7 +27,7 @@ pub enum Reading {
 /// Resolves when its reader must drop its state. The reader is registered until then, or until this value is dropped.
 pub type Eviction = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The purpose and the number of a reader.
+/// The purpose and the serial number of a reader. The reader with the lowest rank is never evicted.
 type Rank = (Reading, u64);
 
 /// The slow readers of one member.
@@ -46,8 +46,8 @@ impl SlowReaders {
         (reading, self.count)
     }
 
-    /// Whether the reader with this rank must end. Data that predate the limit can fill the memory alone, so readers
-    /// count as the cause only beyond twice the data's size.
+    /// Whether the reader with this rank must end. The data alone can fill the memory if they were written before the
+    /// limit was set. So readers count as the cause only beyond twice the data's size.
     fn evicts(&self, rank: Rank, held_bytes: u64, memory_bytes: u64, data_bytes: u64) -> bool {
         self.ranks.first() != Some(&rank) && held_bytes > (memory_bytes / 8 * 5).max(2 * data_bytes)
     }
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_memory_ends_all_slow_readers_but_the_oldest_backup() {
+    fn memory_pressure_ends_all_slow_readers_but_the_oldest_backup() {
         let mut readers = SlowReaders::default();
         let ranks = [Reading::Response, Reading::Backup, Reading::Backup].map(|reading| readers.add(reading));
         let evicted = |held, data| ranks.map(|rank| readers.evicts(rank, held, 256, data));

@@ -1,4 +1,4 @@
-//! The published state that front ends read.
+//! The published state that the protocols' servers read.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ pub struct View {
     pub state: State,
     /// The last entry applied to them.
     pub index: u64,
-    /// The term this member was in.
+    /// This member's Raft term when it published the view.
     pub term: u64,
     /// The membership as of `index`.
     pub members: Arc<Members>,

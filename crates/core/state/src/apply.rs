@@ -1,4 +1,6 @@
 //! Applying a delta from the leader. The whole delta is validated first, so an invalid one changes nothing.
+//!
+//! A *delta* is the encoded list of one transaction's *edits*. The *feed* lists the resulting row changes for watchers.
 
 use crate::bulk_delete::Bulk;
 use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
@@ -48,7 +50,8 @@ impl State {
                 {
                     return Err(Malformed::Unclaimed);
                 }
-                // Only an imported row can have been attached before this edit without a revision.
+                // Deleting a lease's versioned rows needs a revision. An import earlier in this delta may have attached
+                // such a row, which the state does not show yet.
                 Edit::Revoke { lease } | Edit::DeleteAttached { lease, .. }
                     if !delta.claims_revision() && (has_imported || self.has_versioned_rows(lease)) =>
                 {
@@ -110,8 +113,8 @@ impl Applying {
         Ok(Applying { edits: delta.edits().mark(), bulk: None, pending: Pending::default(), time_milliseconds })
     }
 
-    /// Applies edits and bulk deletions that cost about `most`, in the unit of `bulk_delete`. Returns the unused budget
-    /// once the delta is complete, and `None` before.
+    /// Applies edits and bulk deletions that cost about `most`, where one edit or short row costs 1. Returns the unused
+    /// budget once the delta is complete, and `None` before.
     #[inline]
     pub(crate) fn go_on(&mut self, state: &mut State, delta: &[u8], most: u64) -> Option<u64> {
         let left = self.edit(state, delta, most)?;

@@ -1,4 +1,5 @@
-//! Branches: a slow delta is applied to a copy of the state, while other tables keep changing in the original.
+//! Branches: a slow delta (the row changes of one transaction) is applied to a copy of the state, while other tables
+//! keep changing in the original.
 //!
 //! A branch applies a bounded part of the delta at a time. The merge then takes over the changed tables, which costs a
 //! few pointers. Invariant: **a merge gives the same state as [`State::apply`], or changes nothing.**

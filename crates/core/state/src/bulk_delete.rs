@@ -21,7 +21,7 @@ pub(crate) enum Bulk {
     Attached { lease: LeaseId, rows: u64 },
 }
 
-/// The first rows of a deletion.
+/// The number and the cost of the rows that one step of a bulk deletion removes.
 #[derive(Default)]
 pub(crate) struct Part {
     pub(crate) rows: u64,
@@ -48,7 +48,7 @@ impl Bulk {
             }
             part
         };
-        // The deletion counts these rows when it reads them.
+        // These reads do not count as work, because the deletion reads and counts the same rows.
         work::uncounted(|| match self {
             Bulk::Following { table, first, .. } => {
                 let mut found = state.range(*table, Bound::Included(first), Bound::Unbounded);

@@ -17,7 +17,7 @@ impl State {
         self.feeds().iter().for_each(|feed| self.check_feed(feed));
     }
 
-    /// Counters and the lease index follow from the rows.
+    /// Asserts that the byte counts and the lease index match the rows.
     fn check_rows(&self) {
         let mut attached = 0;
         for (spec, table) in self.specs().iter().zip(self.tables()) {
@@ -46,7 +46,7 @@ impl State {
         );
     }
 
-    /// The feed ascends and ends at the newest revision, and each change's rows are of its revision.
+    /// Asserts that the change feed is sorted, has no future revision, and agrees with the revisions of its rows.
     fn check_feed(&self, feed: &Feed) {
         assert!(feed.compacted() >= self.shared_compaction_point(), "a protocol is behind the shared compaction point");
         assert_eq!(feed.revisions(), feed.count_above(feed.compacted()), "the revisions of a feed are miscounted");
@@ -64,7 +64,7 @@ impl State {
                 assert_eq!(after.modified(), change.revision, "a change left a row of another revision");
             }
             if let Some(before) = &change.before {
-                assert!(before.modified() <= change.revision, "a change replaced a row of its future");
+                assert!(before.modified() <= change.revision, "a change replaced a row of a later revision");
             }
         }
     }

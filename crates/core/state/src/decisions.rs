@@ -1,8 +1,9 @@
 //! Decision tables: two bounded queues of opaque records for each protocol, which explain its decisions to operators.
 //!
-//! Every [group](TableId::group) has one such table, which no protocol declares. So a record never conflicts with the
-//! [branch](crate::Branch) of another protocol, and never evicts another protocol's records. The table is unversioned,
-//! and [`State::bytes`] leaves it out: a record claims no revision, enters no feed and counts for no quota.
+//! The state adds one such table to each protocol's [group of tables](TableId::group). So a record never conflicts with
+//! the [branch](crate::Branch) of another protocol, and never evicts another protocol's records. The table is
+//! unversioned, and [`State::bytes`] leaves it out: a record raises no revision, reaches no watcher and counts for no
+//! quota.
 //!
 //! ```text
 //! key   byte queue: 0 notable, 1 routine; u64 sequence number, big-endian, which both queues share

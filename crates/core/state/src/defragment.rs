@@ -29,7 +29,8 @@ impl State {
         let from = after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut rows = self.table(table).rows.range(from, Bound::Unbounded);
         while let Some((key, row)) = rows.next() {
-            // The history shares a newer row, and would keep it beside its copy.
+            // Copy only rows from before the compaction point. The history refers to newer rows, so their old memory
+            // would not be freed.
             if row.modified() < compacted {
                 copies.extend(Row::from_encoded(row.encoded()).map(|copy| (key.to_vec(), copy)));
             }

@@ -99,7 +99,7 @@ pub(crate) struct FeedEntry {
     others: Option<Arc<Vec<Packed>>>,
 }
 
-/// A borrowed [`FeedEntry`], in an open or a sealed page.
+/// A borrowed [`FeedEntry`], in a page of the feed. A *sealed* page is the compact form of a full one.
 #[derive(Clone, Copy)]
 pub(crate) enum EntryRef<'a> {
     Open(&'a FeedEntry),
@@ -302,7 +302,7 @@ impl Feed {
         self.entries.last_through(revision)
     }
 
-    /// The long key under which a row was put, if the feed still has that change.
+    /// The shared key (of at least [`LONG_KEY_BYTES`]) under which a row was put, if the feed still has that change.
     pub(crate) fn long_key_of(&self, row: &Row) -> Option<Key> {
         let (_, EntryRef::Open(entry)) = self.last_through(row.modified())? else { return None };
         entry.first.long_key_of(row)

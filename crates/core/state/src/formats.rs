@@ -11,14 +11,14 @@ pub enum Formats {
     Second,
     /// The same versions, with rows up to [`crate::MAX_LARGE_ROW_BYTES`]. Older releases refuse such a row in a delta.
     Third,
-    /// The same, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version 3
-    /// while the compaction points differ.
+    /// Like `Third`, and a protocol can be compacted alone. A delta that does so has version 5. A snapshot has version
+    /// 3 while the compaction points differ.
     Fourth,
     /// The same versions, with rows in [decision tables](crate::TableId::decision_table). Older releases refuse these
     /// tables.
     Fifth,
-    /// Version 6 of deltas and version 4 of snapshots, with the layouts of 5 and 3. Protocols may write the rows that
-    /// came with peer protocol 9. Older releases cannot read these, and refuse a backup by its versions.
+    /// Version 6 of deltas and version 4 of snapshots, with the layouts of the preceding versions. Protocols may write
+    /// the rows that came with peer protocol 9. Older releases cannot read these, and refuse a backup by its versions.
     Sixth,
 }
 

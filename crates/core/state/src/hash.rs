@@ -81,7 +81,7 @@ impl RunningHash {
         RunningHash(contributions.fold(self.0, u128::wrapping_add))
     }
 
-    /// The number members compare: the sum bound to the revision and the shared compaction point it belongs to.
+    /// The hash that members compare. It covers the sum, the revision and the shared compaction point.
     pub(crate) fn finish(self, revision: u64, compacted: u64) -> u128 {
         let mut bound = [0; 32];
         bound[..16].copy_from_slice(&self.0.to_le_bytes());

@@ -7,7 +7,7 @@
 //! Stored keys sort by (key, revision). They consist of the key with each `00` written as `00 ff`, then `00 00`, then
 //! the revision in eight big-endian bytes. This preserves common prefixes, which the tree stores once.
 //!
-//! After a compaction, the feed names the versions to remove.
+//! After a compaction, the compacted changes in the change feed identify the versions to remove.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -82,7 +82,7 @@ impl OldVersions {
     }
 
     /// Hides all versions, which must be compacted up to `revision`. Imported rows have revisions of another history,
-    /// so a read would take these versions for theirs.
+    /// so a read would mistake these versions for older versions of the imported rows.
     pub(crate) fn hide_all(&mut self, revision: u64) {
         self.replaced_at = revision;
         if !self.stored.is_empty() {
@@ -197,7 +197,7 @@ pub struct RangeAt<'a> {
     revision: u64,
     live: Peeked<'a, Row>,
     past: Option<OldVersionKeys<'a>>,
-    /// The key that was lent last.
+    /// The buffer of the key that `next` has returned last.
     key: Vec<u8>,
 }
 

@@ -1,5 +1,8 @@
 //! Incremental application of large deltas: a bounded part at a time, on a copy of the state. The copy stays invisible
 //! until it is complete. The caller does other work between the steps.
+//!
+//! A *delta* is the encoded row changes of one transaction. A [`Branch`] is another copy of the state, on which one
+//! large delta was started ahead of its commit.
 
 use std::collections::VecDeque;
 
@@ -22,7 +25,7 @@ pub struct IncrementalApply {
 }
 
 impl IncrementalApply {
-    /// Applies these deltas, in order, to a copy of a state.
+    /// Clones `state` and queues the deltas. [`IncrementalApply::go_on`] applies them in order.
     pub fn new(state: &State, deltas: impl IntoIterator<Item = Bytes>) -> IncrementalApply {
         IncrementalApply { state: state.clone(), deltas: deltas.into_iter().collect(), applying: None, branch: None }
     }

@@ -61,7 +61,7 @@ pub(crate) struct Leases {
     /// How many leases each owner has.
     by_owner: Arc<BTreeMap<u8, u64>>,
     by_id: Tree<Lease>,
-    /// In order of the tables. A table has an index from its first attached row on.
+    /// The index of (lease, key) for each table, sorted by table. A table has an index from its first attached row on.
     attached: Arc<Vec<(TableId, Tree<()>)>>,
     /// See [`State::lease_edits`](crate::State::lease_edits).
     pub(crate) edits: u64,

@@ -1,6 +1,7 @@
 //! Retention of history: its size, the choice of a compaction point, and access to the retained changes.
 //!
-//! Each protocol has its own feed and compaction point. Any of its tables identifies it: see [`TableId::group`].
+//! Each protocol has its own *feed* (its row changes by revision) and *compaction point* (its oldest readable
+//! revision). Methods take any table of a protocol to identify that protocol: see [`TableId::group`].
 //!
 //! A compaction is a replicated edit, which takes effect at once. Each member *reclaims* (frees) the memory later, at
 //! its own pace. The caller decides when to do either.
@@ -85,7 +86,7 @@ impl Retained<'_> {
 }
 
 impl State {
-    /// Whether one protocol can be compacted alone. Until then, all protocols share one compaction point.
+    /// Whether one protocol can be compacted alone. Otherwise all protocols share one compaction point.
     pub fn has_separate_histories(&self) -> bool {
         self.formats() >= Formats::Fourth || self.own_points().next().is_some()
     }

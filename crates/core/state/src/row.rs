@@ -9,8 +9,8 @@
 //! then      the value, to the end
 //! ```
 //!
-//! So a new row without a lease, at a revision below 2^24, has a header of at most five bytes, plus that of [`Shared`].
-//! Every row has exactly one encoding, which the running hash relies on.
+//! So a new row without a lease, at a revision below 2^24, has a header of at most five bytes, plus the header of
+//! [`Shared`]. Every row has exactly one encoding, which the running hash relies on.
 //!
 //! A row is immutable, and does not contain its key or table.
 
@@ -84,7 +84,8 @@ impl Row {
         Row(Shared::concat(iter::once(&head[..end]).chain(parts.iter().copied())))
     }
 
-    /// Decodes the bytes of [`Row::encoded`]. Returns `None` if they are not canonical, or the version cannot grow.
+    /// Decodes the bytes of [`Row::encoded`]. Returns `None` if they are not canonical, or the next put could overflow
+    /// the version.
     pub fn from_encoded(bytes: &[u8]) -> Option<Row> {
         let &[first, second, ..] = bytes else {
             return None;

@@ -18,7 +18,7 @@ impl TableId {
     /// The first number a protocol may use.
     pub const FIRST: TableId = TableId(0x10);
 
-    /// How many groups there are: see [`TableId::group`].
+    /// The number of table groups, of which each protocol has one: see [`TableId::group`].
     pub const GROUPS: usize = 16;
 
     /// The high four bits. The tables of one protocol share them, and with them a feed and a compaction point.
@@ -57,8 +57,8 @@ impl TableId {
         !matches!(self.0, 0x10..=0x12 | 0x20..=0x25 | 0x60..=0x6e | 0x70..=0x7e)
     }
 
-    /// Optional tables that were added to an existing protocol. Its requests do not wait until all members have them,
-    /// but check [`State::may_write`](crate::State::may_write).
+    /// Optional tables that were added to an existing protocol. That protocol's requests do not wait until all members
+    /// have them, but check [`State::may_write`](crate::State::may_write).
     pub const LATE: [TableId; 2] = [TableId(0xd5), TableId(0xd6)];
 }
 
@@ -110,7 +110,7 @@ impl Catalog {
             history: History::Unversioned,
         };
         let added: BTreeMap<TableId, TableSpec> = specs.iter().map(decisions).map(|spec| (spec.id, spec)).collect();
-        // The tables of another state have their decision tables already.
+        // `specs` may come from another state, and then includes decision tables already.
         let declared = specs.iter().copied().filter(|spec| *spec != decisions(spec));
         let mut specs: Vec<TableSpec> = declared.chain(added.into_values()).collect();
         specs.sort_by_key(|spec| spec.id);

@@ -1,8 +1,9 @@
 //! Transactions of the leader: every write goes into the state and into the delta in one step.
 //!
-//! A transaction reads its own writes and has at most one revision, claimed by its first change of a versioned row.
-//! Rolling back to a savepoint puts an earlier clone of the state back and cuts the delta: there is no undo code. A
-//! transaction that wrote must be finished, since its delta is the only way for other members to learn of it.
+//! The *delta* is the encoded list of writes, which the log replicates. A transaction reads its own writes. Its first
+//! change of a versioned row *claims* a revision: it raises the state's revision by one. Rolling back to a savepoint
+//! puts an earlier clone of the state back and cuts the delta: there is no undo code. A transaction that wrote must be
+//! finished, since its delta is the only way for other members to learn of it.
 //!
 //! A large deletion takes long, so the leader may *postpone* it ([`Transaction::postpone_above`]). The deletion then
 //! enters only the delta, and the leader applies that delta in steps, like a follower.
@@ -35,10 +36,10 @@ pub struct Transaction<'a> {
     pending: Pending,
     /// The cost above which a deletion may be postponed. Deleting one short row costs 1.
     postpone_threshold: usize,
-    /// The transaction reads no row that it deletes from here on.
+    /// Whether [`Transaction::allow_postponing`] was called.
     may_postpone: bool,
     postponed: bool,
-    /// There is a delta even if it changes nothing.
+    /// Whether [`Transaction::mark`] has forced a delta.
     is_marked: bool,
     /// The work of this thread when the transaction began.
     began: Work,

@@ -24,7 +24,7 @@ pub struct Work {
     pub bytes_written: u64,
 }
 
-/// The payload with which work unwinds at its limit. No panic hook sees it.
+/// The panic payload with which [`Work::limited`] unwinds at its limit. No panic hook sees it.
 #[derive(Debug)]
 pub struct OverBudget;
 

@@ -13,7 +13,7 @@ use state::{History, LeaseId, State, TableId, TableSpec, Transaction};
 const SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x10), name: "nothing", history: History::Kept }];
 const PROTOCOL: ProtocolId = ProtocolId(7);
 
-/// A protocol that grants leases, many at once.
+/// A protocol that grants leases, many at once. A request has three numbers: first ID, count, and TTL in milliseconds.
 struct Granting;
 
 impl Protocol for Granting {
@@ -44,7 +44,7 @@ pub(crate) struct Lone {
     now: Now,
     submitted: u64,
     answered: u64,
-    /// Entries that were given to the log.
+    /// The number of entries that the member has appended to its log.
     pub(crate) entries: usize,
 }
 
@@ -100,7 +100,7 @@ impl Lone {
         self.member.status().expired.values().sum()
     }
 
-    /// Advances the clock in steps of 10 ms, so that the member sees no stall.
+    /// Advances the clock in steps of 10 ms, because the member would take a large jump for a pause of its process.
     pub(crate) fn pass(&mut self, time: Duration) {
         const STEP: Duration = Duration::from_millis(10);
         let mut left = time;

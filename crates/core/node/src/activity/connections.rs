@@ -1,5 +1,5 @@
-//! Counts of all connections in a sliding window of about a minute. Closed connections stay in it, so a client that
-//! connects for each request is seen too. The time is passed in.
+//! Request and byte counts of all connections in a sliding window of about a minute. Closed connections stay in it, so
+//! a client that connects for each request is seen too. The time is passed in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,11 +20,11 @@ const CLOSED_MAX: usize = 4096;
 /// The connections of the sliding window, with their counts.
 #[derive(Debug)]
 pub struct RecentActivity {
-    /// Its length.
+    /// The length of the window.
     pub window: Duration,
     /// The open connections, the oldest first.
     pub open: Vec<OpenConnection>,
-    /// The connections that were closed within it.
+    /// The connections that were closed within the window.
     pub closed: Vec<ClosedConnections>,
 }
 
@@ -66,7 +66,7 @@ pub(super) struct Connections {
     open: BTreeMap<u64, Listed>,
     /// The same IDs for each protocol.
     by_protocol: BTreeMap<ProtocolId, BTreeSet<u64>>,
-    /// The connections that were closed in each period, and the counts within each period.
+    /// For each client and period: the number of connections that closed, and the traffic of closed connections.
     closed: BTreeMap<ClientKey, [(u64, Counts); ACTIVITY_PERIODS]>,
 }
 

@@ -25,9 +25,9 @@ pub struct Counts {
     pub requests: u64,
     /// Requests that were answered with an error other than "not found".
     pub refusals: u64,
-    /// Bytes from the client, after TLS.
+    /// Bytes from the client, after decryption.
     pub received_bytes: u64,
-    /// Bytes to the client, before TLS.
+    /// Bytes to the client, before encryption.
     pub sent_bytes: u64,
 }
 
@@ -81,7 +81,8 @@ pub struct Meter {
     is_ended: AtomicBool,
     /// The tasks that wait to read and to write.
     waiting: [AtomicWaker; 2],
-    /// The member that lists the connection. It holds this meter too, until [`Meter::close`].
+    /// The connection's protocol, and the member's list of connections. That list holds this meter until
+    /// [`Meter::close`].
     pub(super) member: OnceLock<(ProtocolId, Arc<Activity>)>,
 }
 
@@ -145,7 +146,7 @@ impl Meter {
         self.user.get().map(Box::as_ref)
     }
 
-    /// Attaches protocol-specific details, for its list of clients. They replace earlier ones.
+    /// Attaches protocol-specific details, for the protocol's list of clients. They replace earlier ones.
     pub fn set_details(&self, details: impl Any + Send) {
         *lock(&self.details) = Some(Box::new(details));
     }
@@ -179,7 +180,7 @@ impl Meter {
         self.slowest_microseconds.load(Ordering::Relaxed)
     }
 
-    /// Ends the connection for an operator: its waiting and later reads and writes fail.
+    /// Ends the connection on an operator's command: its waiting and later reads and writes fail.
     pub fn end(&self) {
         self.is_ended.store(true, Ordering::SeqCst);
         self.waiting.iter().for_each(AtomicWaker::wake);
@@ -196,7 +197,7 @@ impl Meter {
         self.waiting[usize::from(is_writer)].register(task);
     }
 
-    /// The connection has ended. Its recent counts stay with its address and user.
+    /// Records that the connection has ended. Its recent counts stay with its address and user.
     pub fn close(&self) {
         if let Some((_, activity)) = self.member.get() {
             lock(&activity.connections).close(self.id);

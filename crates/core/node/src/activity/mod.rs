@@ -1,5 +1,5 @@
-//! Activity of clients: counters for each connection, and the slowest requests of the last hour. No decision depends on
-//! it.
+//! Activity of clients: counters for each connection, and the slowest requests of the last hour. These data serve only
+//! operators, and never affect a request.
 //!
 //! | module | job |
 //! |---|---|
@@ -35,7 +35,7 @@ use crate::{Handle, ProtocolId};
 
 /// The activity of one member's clients.
 pub(crate) struct Activity {
-    /// `limits.slow_request`
+    /// The duration from which a request counts as slow: `limits.slow_request`.
     threshold: Duration,
     submissions: SharedHistogram,
     connections: Mutex<Connections>,
@@ -57,7 +57,7 @@ impl Activity {
         })
     }
 
-    /// Keeps the slowest of these entries, which were committed `now`.
+    /// Keeps the slowest of these log entries, which were committed `now`.
     pub(crate) fn note_entries(&self, now: Instant, traces: Vec<EntryTrace>) {
         for trace in traces {
             let took = Duration::from_nanos(trace.committed.saturating_sub(trace.arrived));
@@ -67,7 +67,7 @@ impl Activity {
 }
 
 impl Handle {
-    /// Lists a connection in [`Handle::recent_activity`] until [`Meter::close`]. [`Handle::client`] includes this.
+    /// Lists a connection in [`Handle::recent_activity`] until [`Meter::close`]. [`Handle::client`] calls this method.
     pub fn track(&self, protocol: ProtocolId, meter: &Arc<Meter>) {
         meter.attach(protocol, &self.shared().activity);
     }
@@ -86,7 +86,7 @@ impl Handle {
         }
     }
 
-    /// [`Meter::note_read`] for a read of this handle's client that asked no leader.
+    /// [`Meter::note_read`] for a read of this handle's client that did not involve the leader.
     pub fn note_local_read(&self, began: Instant, operation: impl FnOnce() -> Operation) {
         if let Some(meter) = self.meter() {
             meter.note_read(began, began, operation);
@@ -134,7 +134,7 @@ impl Handle {
         lock(&self.shared().activity.entries).read(Instant::now())
     }
 
-    /// The times of clients' writes, from [`Handle::submit`] to the answer.
+    /// The latencies of clients' writes, from [`Handle::submit`] to the answer.
     #[must_use]
     pub fn submissions(&self) -> Histogram {
         self.shared().activity.submissions.read()

@@ -10,7 +10,7 @@ use crate::{Failure, Handle, ProtocolId, Reason};
 
 /// The status reports a limit for this time after its last refusal.
 const RECENT: Duration = Duration::from_secs(3600);
-/// Maximum limits for each protocol. Their names are constants of the program, which has fewer.
+/// The maximum number of distinct limits that are recorded for a protocol. The program defines fewer than this.
 const LIMITS_MAX: usize = 128;
 /// The most clients that are kept for one limit.
 const CLIENTS_MAX: usize = 3;
@@ -81,8 +81,9 @@ impl LimitRefusals {
 }
 
 impl Meter {
-    /// A limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as "the fixed
-    /// limit of 128 keys". It never holds a client's text. A client that speaks the wrong protocol does not count.
+    /// Records that a limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as
+    /// "the fixed limit of 128 keys". It never holds a client's text. A client that speaks the wrong protocol does not
+    /// count.
     ///
     /// The call has no effect before [`Handle::track`].
     pub fn note_limit(&self, limit: &str) {
@@ -92,7 +93,7 @@ impl Meter {
         }
     }
 
-    /// Notes the limit behind a failure, if there is one.
+    /// Notes the limit that caused a failure, if there is one.
     pub(crate) fn note_failure(&self, failure: &Failure) {
         match failure.reason() {
             Reason::Overloaded { limit, .. } => self.note_limit(limit),

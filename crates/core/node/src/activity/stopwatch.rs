@@ -72,7 +72,7 @@ impl Operation {
 /// The durations of a request's stages, measured on the member that the client is connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestStages {
-    /// In this member's queues, or without a leader.
+    /// The time in this member's queues, including the wait for a leader.
     pub waiting: Duration,
     /// From forwarding to the leader's response. The [`EntryTrace`](crate::EntryTrace) of the leader divides it
     /// further.
@@ -90,7 +90,7 @@ pub struct RequestStages {
 pub enum SlowOutcome {
     /// The protocol answered, perhaps with a refusal of its own.
     Answered,
-    /// The member failed it.
+    /// The request failed outside the protocol, for example by a timeout.
     Failed(Failure),
     /// The client cancelled it or closed the connection. Its stages are unknown.
     Cancelled,
@@ -101,7 +101,7 @@ pub enum SlowOutcome {
 pub struct SlowRequest {
     /// The time of its end.
     pub ended: SystemTime,
-    /// Its whole time.
+    /// The total duration.
     pub took: Duration,
     /// The protocol of its connection.
     pub protocol: ProtocolId,
@@ -115,7 +115,7 @@ pub struct SlowRequest {
     pub outcome: SlowOutcome,
     /// Its stages.
     pub stages: RequestStages,
-    /// The index of its entry, and its [number](member::RequestTrace::number).
+    /// The index of the request's log entry, and the request's [number](member::RequestTrace::number).
     pub entry: Option<(u64, u64)>,
 }
 
@@ -186,12 +186,12 @@ impl Stopwatch {
         });
     }
 
-    /// The inbox has refused the request.
+    /// Records that the member's inbox has refused the request.
     pub(crate) fn refuse(&self, failure: &Failure) {
         self.meter.note_failure(failure);
     }
 
-    /// The connection does not wait for the answer any more.
+    /// Ends the timing when the connection stops waiting for the reply.
     pub(crate) fn cancel(&self) {
         let ended = Instant::now();
         let took = ended.saturating_duration_since(self.began);

@@ -52,7 +52,7 @@ fn each_kind_round_trips_and_an_unknown_kind_decodes_as_other() {
 }
 
 #[test]
-fn a_flipped_bit_costs_its_line_and_no_other() {
+fn a_flipped_bit_damages_only_its_own_line() {
     let mut storage = MemoryStorage::new();
     let mut files = Files::new(storage.kill());
     (1..=3).for_each(|number| write(&mut files, number));

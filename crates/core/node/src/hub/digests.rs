@@ -1,4 +1,6 @@
-//! Index of watches that keep a digest in place of their key, so that a long key takes no memory.
+//! Index of watches that keep a 64-bit hash (*digest*) in place of their key, so that a long key takes no memory.
+//!
+//! A *mailbox* is the queue of one connection. It identifies a watch by a *token*, which here is the digest.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +21,7 @@ pub(super) struct DigestIndex {
     tables: u16,
 }
 
-/// A protocol has at most 16 tables, with consecutive IDs.
+/// The table's bit in a set of tables. A protocol has at most 16 tables, with consecutive IDs.
 fn bit(table: TableId) -> u16 {
     1 << (table.0 % 16)
 }

@@ -1,4 +1,7 @@
 //! The dispatcher: reads one protocol's change feed in bounded steps, and fills the mailboxes.
+//!
+//! A *mailbox* is one connection's queue of changes. A watch that misses changes is *lost*: it ends, and its owner
+//! continues from the history.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -24,9 +27,9 @@ pub(super) const STEP_WORK: usize = 8192;
 /// The treatment of a revision that alone exceeds [`STEP_WORK`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum LargeRevision {
-    /// The step ends before it.
+    /// The step ends before that revision.
     Leave,
-    /// The step ends after it.
+    /// The step delivers the whole revision.
     Finish,
 }
 
@@ -130,7 +133,7 @@ impl Dispatcher {
 
     /// Resolves when every change up to `revision` is delivered.
     pub(super) async fn settled(&self, revision: u64) {
-        // The sender lives in `self`: the wait can only end by the revision.
+        // The sender lives in `self`: the wait cannot fail.
         let _ = self.dispatched.subscribe().wait_for(|&dispatched| dispatched >= revision).await;
     }
 

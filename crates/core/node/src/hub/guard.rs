@@ -1,7 +1,7 @@
 //! Guards of changes: rows, such as access lists, that decide which clients may see a change.
 //!
-//! A notice carries its guard as it was at that change, in the middle of the transaction. So a watcher needs no
-//! history, however late it reads its mailbox.
+//! A *notice* is a change that is queued for watchers. It carries its guard as it was at that change, in the middle of
+//! the transaction. So a watcher needs no history, however late it reads its mailbox.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -13,7 +13,7 @@ use super::notice::Notice;
 /// The description of where a protocol stores its guards.
 #[derive(Clone, Copy)]
 pub struct Guards {
-    /// Their table, with [`state::History::Kept`].
+    /// The table of the guards. It must have [`state::History::Kept`].
     pub table: TableId,
     /// The key of a change's guard, if it needs one. The hub's task calls it, so it must not panic.
     pub key_of: fn(&Change) -> Option<Vec<u8>>,
@@ -24,7 +24,7 @@ pub(super) struct Unguarded<'a> {
     guards: Option<Guards>,
     state: &'a State,
     notices: Vec<Weak<Notice>>,
-    /// The changes of each guard: the number of notices before it, and the row that it replaced.
+    /// The changes in this revision, by the guard's key. Each has the number of earlier notices, and the old row.
     replaced: BTreeMap<Vec<u8>, Vec<(usize, Option<Row>)>>,
 }
 

@@ -31,7 +31,7 @@ pub struct Mailbox {
     queue: Arc<Queue>,
     /// A bit for each protocol in which it ever had a watch.
     groups: AtomicU16,
-    /// The cutoff of the handle that created this mailbox.
+    /// Ends the deliveries: see [`Handle::until`](crate::Handle::until).
     cutoff: Option<Arc<Cutoff>>,
 }
 
@@ -46,8 +46,8 @@ impl Mailbox {
         self
     }
 
-    /// For an owner that needs only keys and the metadata of rows: a value above 256 bytes arrives empty, and fills no
-    /// mailbox.
+    /// Delivers values above 256 bytes as empty, so that they do not fill the mailbox. This suits an owner that needs
+    /// only keys and the metadata of rows.
     ///
     /// # Panics
     /// If a watch was set already.
@@ -58,7 +58,7 @@ impl Mailbox {
         self
     }
 
-    /// For an owner that needs [`Notice::guard`](super::Notice::guard).
+    /// Makes the hub fill in [`Notice::guard`](super::Notice::guard).
     ///
     /// All mailboxes of one protocol name the same guards, before their first watch.
     #[must_use]

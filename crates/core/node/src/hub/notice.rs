@@ -35,7 +35,7 @@ pub struct Notice {
     change: Change,
     forms: [OnceLock<Bytes>; Notice::FORMS],
     guard: OnceLock<Option<Row>>,
-    /// Counts the notice, its forms and its guard while it lives.
+    /// The counter that includes the bytes of this notice, its forms and its guard until the notice is dropped.
     held: Option<Held>,
 }
 
@@ -63,7 +63,7 @@ impl Notice {
         self.borrowed_form(number, make).clone()
     }
 
-    /// [`Notice::form`] for a watcher that only copies it.
+    /// [`Notice::form`] without a clone, for a watcher that only copies the bytes.
     ///
     /// # Panics
     /// If there is no such form.
@@ -76,7 +76,8 @@ impl Notice {
         self.forms[number].get_or_init(make)
     }
 
-    /// The row of its [guard](super::Guards) at that change, if there was one. `None` if that is unknown.
+    /// The row of its [guard](super::Guards) at that change, such as an access list. `Some(None)` means that no such
+    /// row existed, and `None` that the guard is unknown.
     #[must_use]
     pub fn guard(&self) -> Option<&Option<Row>> {
         self.guard.get()

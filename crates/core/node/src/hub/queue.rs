@@ -1,4 +1,7 @@
 //! The bounded queue of one mailbox. The registry fills it, and the mailbox's owner reads it.
+//!
+//! A *mailbox* holds the changes for one connection's watches, and a *token* identifies one of those watches. A *group*
+//! identifies a protocol. The *list bytes* of a batch are its memory without the shared changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -2,6 +2,8 @@
 //!
 //! Invariant: a watch gets all its changes of a revision, or is *lost* at that revision or before. A lost watch ends,
 //! and its owner continues from the history.
+//!
+//! A *mailbox* is one connection's queue of changes, and a *token* identifies a watch in it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -225,8 +227,8 @@ impl Registry {
         let limit = self.limit;
         let held = self.held.bytes() + due.list_bytes;
         self.held_least = self.held_least.min(held);
-        // Small mailboxes alone may exceed the limit. To avoid futile searches, the next one waits for growth by an
-        // eighth of it.
+        // Small mailboxes alone may exceed the limit. To avoid futile searches, the next search waits until the held
+        // bytes have grown by an eighth of the limit.
         if held <= limit.max(self.held_least + limit / 8) {
             return;
         }

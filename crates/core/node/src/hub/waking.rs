@@ -1,4 +1,4 @@
-//! Wakes the readers of mailboxes.
+//! Wakes the tasks (*readers*) that wait for the changes of their watches.
 //!
 //! Each wake-up of a task from another thread can cost a system call and a switch of threads. So one task on the
 //! readers' own threads wakes them, if they are many.
@@ -21,7 +21,7 @@ pub(super) struct ReaderWaker {
     is_queued: Arc<AtomicBool>,
 }
 
-/// Wakes its readers when it is dropped, so also if the runtime has stopped.
+/// Wakes its readers when it is dropped. So they wake even if a stopped runtime discards the task.
 struct Readers {
     wakers: Vec<Waker>,
     is_queued: Arc<AtomicBool>,

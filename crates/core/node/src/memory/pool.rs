@@ -1,9 +1,9 @@
-//! One part of the budget: a semaphore of bytes that serves its waiters in order.
+//! One part of the clients' memory budget: a semaphore of bytes that serves its waiters in order.
 //!
 //! While no task waits, taking and freeing cost one atomic operation each, and no lock.
 
 use std::sync::atomic::AtomicUsize;
-// A task that frees bytes must see a new waiter, or that waiter must see the free bytes.
+// `SeqCst` is needed: a task that frees bytes must see a new waiter, or that waiter must see the free bytes.
 use std::sync::atomic::Ordering::SeqCst;
 
 use tokio::sync::{Mutex, Notify};
@@ -35,8 +35,8 @@ impl Pool {
         Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), freed: Notify::new() }
     }
 
-    /// A pool of which up to seven eighths may be held for ever. One large amount may overdraw it, or it would never
-    /// fit.
+    /// A pool that grants any request once an eighth of it is free, even beyond its size (an *overdraft*). Otherwise
+    /// long-lived holders could block a large request for ever.
     pub(super) fn with_overdraft(size: usize) -> Pool {
         Pool { largest: size / 8, ..Pool::new(size) }
     }

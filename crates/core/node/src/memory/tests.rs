@@ -9,7 +9,7 @@ const MIB: usize = 1024 * 1024;
 const GREEDY: ProtocolId = ProtocolId(1);
 const QUIET: ProtocolId = ProtocolId(2);
 
-/// 8 MiB are common, 1 MiB is each reserve, and a connection holds 2 MiB.
+/// A budget with 8 MiB for all protocols, a reserve of 1 MiB for each, and a limit of 2 MiB for a connection.
 fn memory() -> Arc<Memory> {
     Memory::new(16 * MIB)
 }
@@ -43,7 +43,7 @@ fn the_parts_add_up_to_the_budget_for_any_number_of_protocols() {
     const LIMIT: usize = 48 * MIB;
     for (protocols, reserve) in [(1, 3 * MIB), (5, 3 * MIB), (8, 2 * MIB), (17, MIB)] {
         let memory = Memory::for_protocols(LIMIT, usize::from(protocols), false);
-        // The admin address has the number 0.
+        // The admin address counts as protocol 0.
         let _held: Vec<_> = (0..=protocols).map(|id| fill(&memory, ProtocolId(id), SMALL_MESSAGE_BYTES)).collect();
         let uses = memory.uses();
         assert_eq!(uses[&ProtocolId(protocols)].bytes, reserve, "{protocols} protocols");

@@ -12,7 +12,7 @@ pub const PEERS_FOLDER: &str = "peers";
 
 /// The name prefix of a folder with the data from before a `recover-majority`. The Unix time in seconds follows.
 pub const FORMER_FOLDER: &str = "before-";
-/// The file in [`SNAPSHOT_FOLDER`] that keeps a state which state repair has replaced.
+/// The file in [`SNAPSHOT_FOLDER`] that keeps this member's former state, if that differed from the majority's.
 pub(super) const DIVERGED_FILE: &str = "diverged.aside";
 
 /// The staging folder of `conclave member recover-majority`.

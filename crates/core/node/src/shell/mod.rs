@@ -129,7 +129,7 @@ pub struct Running {
     tasks: JoinSet<()>,
     transport: Arc<Transport>,
     store: Store,
-    /// Ends the scrub when it is dropped.
+    /// Dropping this sender ends the scrub's thread.
     scrubs: mpsc::Sender<()>,
 }
 

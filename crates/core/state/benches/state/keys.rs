@@ -51,7 +51,7 @@ impl Keys {
     }
 }
 
-/// Names as a large Kubernetes cluster has them: `<application>-<hash of ten>-<five>` in some hundred namespaces.
+/// Keys like those of a large Kubernetes cluster: `<application>-<hash>-<suffix>` in 200 namespaces.
 pub(crate) fn paths(count: usize) -> Keys {
     const KINDS: [&str; 12] = [
         "pods",
@@ -84,7 +84,7 @@ pub(crate) fn paths(count: usize) -> Keys {
     let text = |numbers: &mut Random, length: usize| -> String {
         (0..length).map(|_| char::from(LETTERS[numbers.index(LETTERS.len())])).collect()
     };
-    // Each application runs in some hundreds of generations, each with some instances.
+    // About 40 keys share each hash, like the pods of one replica set.
     let hashes: Vec<String> = (0..count / 40 + 1).map(|_| text(&mut numbers, 10)).collect();
     let mut keys = std::collections::BTreeSet::new();
     while keys.len() < count {

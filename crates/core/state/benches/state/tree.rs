@@ -14,7 +14,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::keys::Keys;
 use crate::maps::{Key, Map, Row, row};
 
-/// How many writes go between two published roots.
+/// The number of writes between two *published roots*: clones of the map, as a member makes them for its readers.
 const BATCH: usize = 256;
 /// The number of slices in one measurement.
 const SLICES: usize = 24;

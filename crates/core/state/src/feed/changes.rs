@@ -1,4 +1,6 @@
 //! Reading the changes of one feed, or of several feeds merged by revision.
+//!
+//! A *feed* lists one protocol's row changes by revision.
 
 use super::entries::Ascending;
 use super::{Change, ChangeRef, EntryChanges, EntryRef, Feed};
@@ -68,7 +70,7 @@ impl<'a> Changes<'a> {
         Some((revision, cursor.current.next()?))
     }
 
-    /// The next revision. None of its changes may have been read.
+    /// Describes the next revision. The caller must not have read any of its changes yet.
     pub(crate) fn summary(&mut self) -> Option<Summary> {
         let (revision, first) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
         let entries = self.cursors().filter_map(Cursor::peek).filter(|(at, _)| *at == revision);
@@ -76,7 +78,8 @@ impl<'a> Changes<'a> {
         Some(Summary { revision, time_milliseconds: first.time_milliseconds(), changes })
     }
 
-    /// Leaves out the first changes of the next revision, without reading them. None of its changes may have been read.
+    /// Leaves out the first changes of the next revision, without reading them. The caller must not have read any of
+    /// its changes yet.
     pub(crate) fn skip_within(&mut self, revision: u64, mut changes: usize) {
         for cursor in self.cursors() {
             let Some((_, entry)) = cursor.peek().filter(|(at, _)| *at == revision) else { continue };

@@ -1,4 +1,5 @@
-//! The queue of one feed's entries, ordered by revision.
+//! The queue of one change feed's entries. An *entry* holds the row changes of one revision, and its *weight* estimates
+//! their memory in bytes.
 //!
 //! Entries are stored in pages, so most pushes fill one slot and change no tree. Clones share the newest page: each
 //! slot is filled once, and each clone has its own length. A clone whose next slot is taken copies the page. A full
@@ -332,7 +333,7 @@ mod tests {
             (1, DAYS_30, 0, false),
         ];
         for (gap, pause, key_bytes, is_sealed) in cases {
-            // The time also goes back.
+            // The times are not monotonic, as after a change of the leader.
             let model = (0..40).map(|number| (1 + number * gap, (number + 2) % 5 * pause, 10 * number));
             let mut model: Vec<_> = model.map(|numbers| (numbers, changes(numbers.0, key_bytes))).collect();
             let mut entries = FeedEntries::default();

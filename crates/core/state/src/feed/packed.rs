@@ -29,10 +29,10 @@ const BEFORE: u8 = 1;
 const AFTER: u8 = 2;
 const LONG_KEY: u8 = 4;
 
-/// Keys of this length or more are shared, never copied. So the shorter keys of a whole part take less than 16 MiB.
+/// Keys of this length or more are shared, never copied. So the shorter keys of one [`Packed`] take less than 16 MiB.
 pub(crate) const LONG_KEY_BYTES: usize = 4096;
 
-/// The changes of a revision that are searched for a long key. Nearly every revision has fewer.
+/// The maximum number of a revision's changes that are searched for a long key. Nearly every revision has fewer.
 const SEARCHED_CHANGES: usize = 128;
 
 /// The maximum length of an encoded change without its key.

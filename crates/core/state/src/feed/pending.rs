@@ -1,4 +1,6 @@
 //! Collects the changes of the current transaction, and splits them by protocol for the feeds.
+//!
+//! A *feed* lists one protocol's row changes. It stores a large revision in encoded (*packed*) *parts* of equal length.
 
 use super::packed::Packed;
 use super::{Change, PART_CHANGES};
@@ -20,7 +22,7 @@ pub(crate) struct ProtocolChanges {
     pub(super) parts: Vec<Packed>,
     /// The remaining changes, too few for a part.
     pub(super) rest: Vec<Change>,
-    /// The weight of the parts and the rest.
+    /// The estimated memory of `parts` and `rest`, in bytes.
     pub(super) weight: u64,
 }
 

@@ -1,8 +1,8 @@
-//! The compact form of a full page of small feed entries. All entries share one *text* (see `packed`) and one list of
-//! rows.
+//! The compact form of a full page of small feed entries. An *entry* holds the row changes of one revision. All entries
+//! share one *text* (their encoded keys, see `packed`) and one list of rows.
 //!
-//! Most revisions have one change. In an open page, each takes a slot of 72 bytes and an allocation for its key. Here
-//! it takes 16 bytes, the suffix of its key, and a pointer for each row.
+//! Most revisions have one change. In an unsealed page, each takes a slot of 72 bytes and an allocation for its key.
+//! Here it takes 16 bytes, the suffix of its key, and a pointer for each row.
 
 use super::FeedEntry;
 use super::packed::{Packed, Unpacking};
@@ -11,7 +11,7 @@ use crate::row::Row;
 /// A page with more rows is not sealed, because its overhead is small compared with its changes.
 const ROWS_MAX: usize = 256;
 
-/// At least one entry, each with one part and no long key.
+/// A read-only page with at least one entry. Each entry fits one [`Packed`], and has all its keys in the text.
 pub(crate) struct SealedPage {
     /// The revision of the first entry. The next two fields also describe that entry.
     revision: u64,

@@ -1,10 +1,11 @@
-//! Index of subscribers by exact key, by prefix and by range, per table.
+//! The index that finds the watchers (*subscribers*) of a changed key. An *interest* is an exact key, a prefix or a
+//! range in one table. A *subscription* is a pair of an interest and a subscriber.
 //!
 //! Exact keys and prefixes share one trie, so one walk finds both. Its time depends only on the key's length and the
-//! number of matches. Ranges are in an interval tree, where a search takes one path for each match, and one more.
+//! number of matches. Ranges are in an interval tree, where a search visits O(log n) nodes for each match.
 //!
 //! Matches come in a deterministic order: prefixes from the shortest to the longest, then the exact key, then ranges by
-//! start and end. Subscribers of the same interest come in their own order.
+//! start and end. Subscribers of the same interest are sorted by their `Ord`.
 
 mod intervals;
 mod subscribers;
@@ -40,7 +41,7 @@ impl Interest {
     }
 }
 
-/// Subscribers of type `W`, small values that name one subscription each.
+/// The subscriptions of all tables. `W` is a small value that identifies a subscriber.
 #[derive(Clone, Debug)]
 pub struct InterestIndex<W> {
     tables: BTreeMap<TableId, Interests<W>>,
@@ -55,7 +56,7 @@ struct Interests<W> {
 }
 
 impl<W: Ord> InterestIndex<W> {
-    /// No subscribers.
+    /// Creates an empty index.
     pub fn new() -> InterestIndex<W> {
         InterestIndex { tables: BTreeMap::new(), subscriptions: 0 }
     }

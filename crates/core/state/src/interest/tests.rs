@@ -37,7 +37,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The order in which matches are promised.
+/// The sort key for the documented order of matches.
 fn rank(interest: &Interest) -> (u8, usize, Bytes, bool, Bytes) {
     match interest {
         Interest::Prefix(prefix) => (0, prefix.len(), Bytes::new(), false, Bytes::new()),
@@ -65,7 +65,7 @@ proptest! {
     #![proptest_config(crate::tests::cases(400))]
 
     #[test]
-    fn matches_as_every_interest_says(steps in vec(step(), 0..60), keys in vec(key(), 1..20)) {
+    fn the_index_matches_like_a_linear_search(steps in vec(step(), 0..60), keys in vec(key(), 1..20)) {
         let mut index = InterestIndex::new();
         let mut known: Vec<(TableId, Interest, u8)> = Vec::new();
         for step in steps {
@@ -138,7 +138,7 @@ fn empty_and_inverted_ranges_match_nothing_and_can_be_taken_back() {
 
 /// Sorted insertions and removals would turn an unbalanced tree into a chain.
 #[test]
-fn ranges_in_order_make_no_chain() {
+fn sorted_ranges_keep_the_tree_balanced() {
     const RANGES: u16 = 3_000;
     let range = |number: u16| Interest::Range(number.to_be_bytes().to_vec().into(), None);
     for ascending in [true, false] {

@@ -1,4 +1,4 @@
-//! Reading the feed section of a snapshot, and rebuilding the history of the tables from it.
+//! Reading the feed section (the retained row changes) of a snapshot, and rebuilding the history of the tables from it.
 //!
 //! Changes come in their original order, and each adds the version that it superseded to the history. Versions that
 //! were superseded at or below the compaction point are left out.

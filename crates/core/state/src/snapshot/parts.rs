@@ -1,4 +1,4 @@
-//! Encoding and decoding of block payloads, shared by the writer, the builder, the reader and the check.
+//! Encoding and decoding of the payloads of a snapshot's blocks. The head of `snapshot` describes the format.
 
 use super::{BlockError, FORMAT_VERSION, MAGIC, OWN_POINTS_VERSION};
 use crate::codec::{Input, put_counted, put_integer};
@@ -11,10 +11,11 @@ use crate::table::{History, TableId, TableSpec};
 #[derive(Default)]
 pub(super) struct Begin {
     pub(super) revision: u64,
+    /// The revision up to which all protocols are compacted.
     pub(super) compacted: u64,
     pub(super) time_milliseconds: u64,
     pub(super) tables: Vec<TableHeader>,
-    /// The protocols that are compacted beyond `compacted`, in order.
+    /// The first table and the compaction point of each protocol that is compacted beyond `compacted`, by table ID.
     pub(super) own_points: Vec<(TableId, u64)>,
 }
 
@@ -25,7 +26,7 @@ pub(super) struct TableHeader {
     pub(super) rows: u64,
 }
 
-/// The last block.
+/// The last block: the state's hash, and the numbers of leases and changes in the snapshot.
 pub(super) struct End {
     pub(super) hash: u128,
     pub(super) leases: u64,
@@ -166,6 +167,7 @@ pub(super) fn put_end(block: &mut Vec<u8>, end: &End) {
     put_integer(block, end.changes);
 }
 
+/// Fails with `description`, which states the fault, unless the condition `holds`.
 pub(super) fn require(holds: bool, description: &'static str) -> Result<(), BlockError> {
     if holds { Ok(()) } else { Err(BlockError::Inconsistent(description)) }
 }

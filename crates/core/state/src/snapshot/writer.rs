@@ -71,7 +71,7 @@ impl Blocks {
         (block.len() > HEADER_BYTES).then(|| self.close(block, kind))
     }
 
-    /// An empty block.
+    /// An empty buffer. It reuses the previous block's memory if possible.
     fn memory(&mut self) -> Vec<u8> {
         match std::mem::take(&mut self.last).try_into_mut() {
             Ok(mut last) => {
@@ -89,7 +89,7 @@ impl Blocks {
     }
 
     fn begin(&mut self, block: &mut Vec<u8>) -> u8 {
-        // A release without an optional table reads the snapshot as long as there is nothing in that table.
+        // Empty optional tables are left out, so that older releases, which lack them, can read the snapshot.
         let tables = self.state.specs().iter().zip(self.state.tables());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
         let claim = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);

@@ -115,7 +115,7 @@ impl State {
         }
     }
 
-    /// Stores an imported row with its own numbers. The feed and the history do not record it.
+    /// Stores an imported row with its original revisions and version. The feed and the history do not record it.
     pub(crate) fn edit_import(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
         let RowNumbers { mut created, mut modified, version, lease } = numbers;
         if !self.is_versioned(table) {

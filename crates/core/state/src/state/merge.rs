@@ -26,7 +26,8 @@ impl State {
     /// Takes over `tables` from `copy`, with their lease index, their share of the running hash, and the revision.
     ///
     /// `copy` was cloned from `base`, and only `tables` and `leases` have changed in it. In this state, those tables
-    /// must still equal those of `base`. The caller then repeats the edits of the leases, and seals the revision.
+    /// must still equal those of `base`. The caller then repeats the edits of the leases, and adds the revision's
+    /// changes to the feed.
     pub(crate) fn take_tables(
         &mut self,
         base: &State,

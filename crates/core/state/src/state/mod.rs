@@ -82,7 +82,8 @@ impl State {
         self.formats = formats;
     }
 
-    /// Names the [late tables](TableId::LATE) that all members have.
+    /// Enables writes to those [late tables](TableId::LATE) that all members support. A late table was added to its
+    /// protocol in a later release.
     pub fn enable_tables(&mut self, is_enabled: impl Fn(TableId) -> bool) {
         self.is_enabled = TableId::LATE.map(is_enabled);
     }
@@ -107,7 +108,8 @@ impl State {
         self.catalog.specs()
     }
 
-    /// The current revision. It starts at 1, and grows with each transaction that changes versioned rows or claims one.
+    /// The current revision. It starts at 1, and grows with each transaction that changes versioned rows or asks for a
+    /// revision.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -138,8 +140,8 @@ impl State {
         self.hash.with_points(self.own_points()).finish(self.revision, self.compacted)
     }
 
-    /// Computes [`State::hash`] by a full scan, which detects rows that were corrupted in memory. Tests use it, and so
-    /// does the scrub, on a clone in another thread.
+    /// Computes [`State::hash`] by a full scan, which detects rows that were corrupted in memory. A member calls it
+    /// when a new snapshot does not match the running hash.
     pub fn recompute_hash(&self) -> u128 {
         let mut hash = RunningHash::default();
         for (spec, table) in self.catalog.specs().iter().zip(&self.tables) {

@@ -1,4 +1,5 @@
-//! Branches and counted work: a merge equals applying the delta, or changes nothing.
+//! Tests of [`Branch`], which applies a large delta to a copy of the state, and of the counting of [`Work`]. Merging a
+//! branch must equal applying its delta, or change nothing.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -76,7 +77,7 @@ fn assert_equal(merged: &State, applied: &State) {
 }
 
 #[test]
-fn a_merge_gives_what_applying_gives_although_other_tables_and_leases_changed() {
+fn a_merge_equals_an_apply_although_other_tables_and_leases_changed() {
     for long in [clear, revoke] {
         let (branch, delta, mut merged) = branch_with_concurrent_change(long, |transaction| {
             transaction.grant(OTHER_LEASE, 1000, 2);
@@ -116,7 +117,7 @@ fn a_branch_whose_tables_or_leases_changed_is_not_merged() {
 }
 
 #[test]
-fn a_transaction_counts_what_it_reads_and_writes() {
+fn a_transaction_counts_its_reads_and_writes() {
     change(&mut full(), |transaction| {
         transaction.set_budget(100, u64::MAX);
         transaction.put(OTHER, b"key", b"value", LeaseId::NONE);

@@ -1,4 +1,6 @@
 //! The hashes detect a single flipped bit.
+//!
+//! *Divergence* changes a row and the running hash, like a wrong write. *Decay* changes only the row, like faulty RAM.
 
 use crate::{Damage, LeaseId, State};
 
@@ -51,7 +53,7 @@ fn a_snapshot_of_a_decayed_state_is_refused() {
 }
 
 #[test]
-fn there_is_no_bit_where_there_is_no_value() {
+fn damage_outside_a_value_changes_nothing() {
     let mut state = state();
     for (key, bit) in [(b"key".as_slice(), 40), (b"empty", 0), (b"absent", 0)] {
         assert!(!state.damage(KEPT, key, bit, Damage::Divergence));

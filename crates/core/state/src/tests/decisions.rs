@@ -1,4 +1,4 @@
-//! Decision tables: their bounds, and their independence of the data.
+//! Tests of the tables that record a protocol's decisions for operators. They are bounded, and do not affect the data.
 
 use bytes::Bytes;
 

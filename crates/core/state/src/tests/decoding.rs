@@ -54,7 +54,7 @@ proptest! {
         let _ = check(&state, &with_head);
     }
 
-    /// Edits that a leader would never write (unknown leases, absent rows) are still edits.
+    /// Edits that a leader would never write (unknown leases, absent rows) must keep the invariants too.
     #[test]
     fn any_well_formed_edits_keep_the_invariants(
         edits in vec((1..13_u8, vec(0..3_u8, 0..3), 0..4_u8), 0..12),

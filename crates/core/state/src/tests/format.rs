@@ -92,7 +92,7 @@ fn deltas_of_version_1_are_readable() {
 }
 
 #[test]
-fn the_hash_is_this_number() {
+fn the_running_hash_is_stable() {
     let (state, _) = sample();
     assert_eq!(format!("{:032x}", State::new(&SPECS).hash()), "0e795b1e5d17675434492d631d5d079c");
     assert_eq!(format!("{:032x}", state.hash()), "da8f65632f439290aef2b6b6e03ebc64");

@@ -1,6 +1,6 @@
-//! The naive model: every version and every event in plain lists, nothing ever thrown away.
+//! A simple reference model of the state, for comparison in tests. It keeps all row versions and changes in lists.
 //!
-//! Compaction only moves a number here and removes no data. That number alone decides whether a read must fail.
+//! In the model, a compaction removes no data. It only raises the *compaction point*, below which reads must fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -113,6 +113,7 @@ impl Model {
         self.events.len() > before.events.len()
     }
 
+    /// Records the time of the current revision, at the end of its transaction.
     pub(super) fn sealed(&mut self, time: u64) {
         self.times.push((self.revision, time));
     }
@@ -232,7 +233,7 @@ impl Model {
         for (bytes, revisions) in [(0, 9), (300, 9), (1_000, 9), (3_000, 9), (u64::MAX, 2), (u64::MAX, usize::MAX)] {
             let target = history.revision_leaving(bytes, revisions);
             assert!(target >= point && is_within(target, bytes, revisions));
-            assert!(target == point || !is_within(target - 1, bytes, revisions), "an older revision would do");
+            assert!(target == point || !is_within(target - 1, bytes, revisions), "the target is not minimal");
         }
         for &(_, time) in &self.times {
             let is_before = |revision: &u64| self.times.iter().any(|(of, at)| of == revision && *at < time);
@@ -290,7 +291,7 @@ fn inside(key: &[u8], from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
         }
 }
 
-/// Asserts that two states look the same to readers, and hold the same old versions after reclaiming.
+/// Asserts that two states look the same to readers, and hold the same old versions once compacted ones are freed.
 pub(super) fn assert_same(left: &State, right: &State) {
     assert_eq!(left.hash(), right.hash());
     assert_eq!(left.bytes(), right.bytes());

@@ -35,7 +35,7 @@ proptest! {
 
     /// Rebuilding an accepted row from its fields gives the same bytes.
     #[test]
-    fn bytes_are_refused_or_are_the_one_encoding(bytes in vec(prop_oneof![0..=17_u8, any::<u8>()], 0..24)) {
+    fn only_the_canonical_encoding_is_accepted(bytes in vec(prop_oneof![0..=17_u8, any::<u8>()], 0..24)) {
         if let Some(row) = Row::from_encoded(&bytes) {
             let header = Header {
                 created: row.created(),

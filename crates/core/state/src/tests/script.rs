@@ -13,7 +13,7 @@ use super::model::{Model, TABLES};
 pub(super) const KEPT: TableId = TableId(0x10);
 pub(super) const EVENTS: TableId = TableId(0x20);
 
-/// From this revision on, a protocol is compacted alone.
+/// From this revision on, the state uses the formats in which each protocol has its own compaction point.
 const UPGRADED_AT: u64 = 5;
 
 pub(super) const SPECS: [TableSpec; 2] = [
@@ -79,14 +79,14 @@ fn bound() -> impl Strategy<Value = Bound<Vec<u8>>> {
     prop_oneof![key().prop_map(Bound::Included), key().prop_map(Bound::Excluded), Just(Bound::Unbounded),]
 }
 
-/// From and to.
+/// The lower and the upper bound of a key range.
 pub(super) type Bounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 pub(super) fn bounds() -> impl Strategy<Value = Vec<Bounds>> {
     vec((bound(), bound()), 1..4)
 }
 
-/// Runs one transaction on both and returns its delta.
+/// Runs one transaction on the state and on the model, and returns its delta.
 pub(super) fn run(state: &mut State, model: &mut Model, operations: &[Operation], time: u64) -> Option<Bytes> {
     // The upgrade is finished in the middle of most runs.
     if state.revision() >= UPGRADED_AT {

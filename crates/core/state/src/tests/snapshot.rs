@@ -18,7 +18,7 @@ proptest! {
 
     /// The restored state equals the original, writes the same snapshot, and applies later deltas alike.
     #[test]
-    fn a_restored_state_is_the_state(
+    fn a_restored_state_equals_the_original(
         before in transactions(20),
         behind in transactions(6),
         bounds in bounds(),
@@ -81,7 +81,7 @@ proptest! {
 
     /// Blocks whose checksums are right but whose content is made up: an error or a state, never a panic.
     #[test]
-    fn made_up_content_does_no_harm(
+    fn corrupt_content_with_valid_checksums_never_panics(
         before in transactions(10),
         block in any::<Index>(),
         corruptions in proptest::collection::vec((any::<Index>(), any::<u8>()), 1..4),

@@ -1,4 +1,6 @@
 //! Leader, follower and model agree after the same random transactions.
+//!
+//! To *reclaim* is to free the memory of compacted history.
 
 use proptest::prelude::*;
 
@@ -84,7 +86,7 @@ proptest! {
 }
 
 #[test]
-fn a_refusal_writes_nothing_and_has_no_delta() {
+fn a_rolled_back_transaction_writes_nothing_and_has_no_delta() {
     let mut state = State::new(&SPECS);
     let before = state.hash();
     let mut transaction = state.begin(7);

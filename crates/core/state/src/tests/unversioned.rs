@@ -1,4 +1,4 @@
-//! Rows without revisions: settings beside the data.
+//! Tests of unversioned tables, such as settings. Their changes raise no revision and reach no watcher.
 
 use std::ops::Bound;
 
@@ -33,7 +33,7 @@ fn a_setting_changes_without_a_revision_and_without_an_event() {
 }
 
 #[test]
-fn it_makes_no_difference_when_the_transaction_claims_its_revision() {
+fn settings_replicate_alike_before_and_after_a_versioned_write() {
     let mut leader = State::new(&SPECS);
     let mut follower = State::new(&SPECS);
     let mut transaction = leader.begin(7);

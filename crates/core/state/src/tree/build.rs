@@ -1,4 +1,5 @@
-//! Allocating and copying nodes, and adding or removing one slot. `node` defines the terms.
+//! Allocating and copying nodes, and adding or removing one slot. The head of `tree::node` defines branch, slot,
+//! terminal and partition.
 //!
 //! A version of the tree *owns* the nodes that it made, and may change only those in place.
 
@@ -66,8 +67,8 @@ pub(super) fn own<'a, V>(version: &mut Version<V>, branch: &'a mut Branch<V>) ->
     branch.node.exclusive()
 }
 
-/// Gives a branch a copy of its node. Only the link is written: moving the whole branch would wait until the copy is in
-/// the cache.
+/// Gives a branch a copy of its node. Only the pointer is written, because storing the whole `Branch` would stall the
+/// CPU until the copy is in the cache.
 fn copy<V>(version: &mut Version<V>, branch: &mut Branch<V>) {
     let old = *branch;
     let length = old.node.raw_slots.len();

@@ -1,4 +1,7 @@
 //! Building a tree from keys that arrive in order, each node once and at its final size.
+//!
+//! A branch has one *slot* for each child. The *terminal* is the leaf of the key that ends at the branch. A *run* is a
+//! group of leaves with the same next key byte. A *label* is the key bytes of an edge.
 
 use std::sync::Arc;
 
@@ -14,7 +17,7 @@ use super::version::{ShortStamp, Stamp, Version};
 
 /// Up to this number of leaves become a run in the parent, rather than a branch of their own.
 const RUN: usize = HALF;
-/// A loaded tree is the first version of its lineage.
+/// The version number of all loaded nodes. A loaded tree shares no node with an earlier tree.
 const STAMP: Stamp = Stamp::FIRST;
 
 /// Builds a tree from keys that arrive in ascending order, one at a time.

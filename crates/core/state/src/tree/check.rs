@@ -1,4 +1,6 @@
 //! Invariants of a tree, asserted, and its memory footprint.
+//!
+//! The head of `tree::node` defines slot, label, terminal, run, wide branch and partition.
 
 use super::head::{WIDE, WIDTH};
 use super::node::{BRANCH_LABEL_BYTES, Branch, LEAF_LABEL_BYTES, Node, Slot};
@@ -36,7 +38,7 @@ pub(super) fn check<V>(root: &Slot<V>) {
     }
 }
 
-/// The layout of an edge follows from its length.
+/// Asserts that a label has its own allocation only if it does not fit into the slot.
 fn check_edge<V>(slot: &Slot<V>) {
     match slot {
         Slot::Vacant | Slot::ByteList(_) | Slot::Leaf { .. } | Slot::Branch { .. } => {}

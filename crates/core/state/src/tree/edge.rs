@@ -1,6 +1,7 @@
 //! Edges: the key bytes (the *label*) between a branch and its child.
 //!
-//! A label that fits is stored in the slot. A longer label has an allocation of its own.
+//! A label that fits is stored in the *slot*, the branch's entry for that child. A longer label has an allocation of
+//! its own.
 
 use super::label::{Label, common};
 use super::link::{LabelLink, StoredValue};
@@ -29,7 +30,7 @@ pub(super) fn edge<V>(stamp: Stamp, label: &[u8], target: Target<V>) -> Slot<V> 
 /// Takes an edge apart: appends its bytes to `label`, discards their allocation, and returns the target.
 ///
 /// # Panics
-/// If the slot leads nowhere.
+/// If the slot holds neither a leaf nor a branch.
 pub(super) fn take_edge<V>(version: &mut Version<V>, slot: Slot<V>, label: &mut Vec<u8>) -> Target<V> {
     label.extend_from_slice(slot.label());
     if let Slot::LongLeaf { label, .. } | Slot::LongBranch { label, .. } = &slot {

@@ -1,7 +1,8 @@
 //! The head of a branch: its flags, and the key byte of each slot.
 //!
-//! The *terminal* is the leaf of the key that ends at the branch. A *wide* branch has more key bytes than fit into its
-//! head. A *partitioned* branch divides its children among *partitions*, by ranges of key bytes.
+//! A *slot* holds one child, and the child's *key byte* selects it. The *terminal* is the leaf of the key that ends at
+//! the branch. A *wide* branch has more key bytes than fit into its head. A *partitioned* branch divides its children
+//! among *partitions*, by ranges of key bytes.
 
 /// The number of key bytes in a head. It also limits the slots of a narrow branch, not counting the terminal.
 pub(super) const WIDTH: usize = 16;

@@ -1,4 +1,5 @@
-//! Inserting a key: by replacing its value, adding a slot, or splitting an edge. `node` defines the terms.
+//! Inserting a key: by replacing its value, adding a slot, or splitting an edge. The head of `tree::node` defines
+//! branch, slot, run and partition.
 //!
 //! A key is added only once it is known to be absent, by a search or by the caller. So the key counts can be
 //! incremented during the descent.

@@ -173,7 +173,7 @@ pub(super) struct LabelLink {
 
 impl LabelLink {
     /// # Panics
-    /// If there are 4 GB of label.
+    /// If the label has 4 GiB or more.
     pub(super) fn new(created: ShortStamp, label: &[u8]) -> Self {
         let length = u32::try_from(label.len()).expect("no key has 4 GB");
         let bytes: Box<[u8]> = [&created.0[..], label].concat().into();
@@ -195,7 +195,7 @@ impl LabelLink {
         ptr::slice_from_raw_parts_mut(start.as_ptr(), self.footprint())
     }
 
-    /// The stamp of the version that made it, and the label.
+    /// Splits the allocation into the creator's stamp and the label.
     fn parts(&self) -> (&[u8; size_of::<ShortStamp>()], &[u8]) {
         // SAFETY: the pointer and the length are those of a box. By rule 1 the label is alive as long as the tree is
         // borrowed through which this link was reached, and it never changes.
@@ -360,7 +360,7 @@ impl Deref for Shared {
 
 impl Clone for Shared {
     fn clone(&self) -> Self {
-        // As in `Arc`: the new handle comes from an old one, so the count has nothing to order.
+        // As in `Arc`: the new handle comes from an old one, so relaxed ordering is enough.
         if self.count().fetch_add(1, Ordering::Relaxed) > u32::MAX / 2 {
             // Only handles that were forgotten without a drop can add up to this.
             abort();

@@ -15,7 +15,7 @@ pub(super) fn find_to_copy<'a, V>(slot: &'a Slot<V>, rest: &[u8]) -> Option<&'a 
     walk(slot, rest, |branch| branch.node.fetch())
 }
 
-/// The key between two bounds, if no other key can lie between them.
+/// The only key that the bounds can enclose, if they have the form `key..=key` or `key..key + "\0"`.
 pub(super) fn only_key<'a>(from: Bound<&'a [u8]>, to: Bound<&[u8]>) -> Option<&'a [u8]> {
     match (from, to) {
         (Bound::Included(key), Bound::Included(last) | Bound::Excluded([last @ .., 0])) => {

@@ -1,5 +1,5 @@
 //! Removing a key, and shrinking the nodes above it. A branch with one key byte left merges into its edge, and a small
-//! partitioned branch becomes a single node. `node` defines the terms.
+//! partitioned branch becomes a single node. The head of `tree::node` defines these terms.
 
 use std::mem;
 

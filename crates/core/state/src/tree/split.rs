@@ -1,8 +1,11 @@
-//! Making room in a full branch. `node` defines run, partitioned branch and partition; `build` widens a branch until it
-//! is full.
+//! Splitting of a full branch of the radix tree, and merging after removals.
 //!
-//! A long run is *pushed down*: its leaves move into a child branch. Otherwise the slots are partitioned evenly, as in
-//! a B-tree, so that nodes stay well filled for any keys.
+//! A branch has one *slot* for each child, sorted by the child's next key byte. The *terminal* is the leaf of the key
+//! that ends at the branch. A *run* is a group of leaves with the same key byte.
+//!
+//! There are two ways to make room. A long run is *pushed down*: its leaves move into a child branch. Otherwise the
+//! branch is *partitioned*: as in a B-tree, its slots move into *partitions*, child nodes that each cover a range of
+//! key bytes. So nodes stay well filled for any keys.
 
 use std::ops::Range;
 
@@ -45,7 +48,7 @@ pub(super) fn make_room<V: Value>(version: &mut Version<V>, node: &mut Branch<V>
     }
 }
 
-/// Puts the run of a byte below this branch into a branch of its own.
+/// Pushes down the run with the key byte `byte`, which is in this branch or in one of its partitions.
 pub(super) fn push_down_byte<V: Value>(version: &mut Version<V>, node: &mut Branch<V>, byte: u8) {
     if node.head.is_partitioned() {
         let index = node.partition_index(byte);
@@ -59,7 +62,7 @@ pub(super) fn push_down_byte<V: Value>(version: &mut Version<V>, node: &mut Bran
     }
 }
 
-/// Whether no division makes room for one more slot in this partition of the partitioned branch.
+/// Whether `partition` has no run to push down, and its parent `partitioned` has no room for another partition.
 pub(super) fn is_indivisible<V>(partitioned: &Branch<V>, partition: &Branch<V>) -> bool {
     partitioned.fan_out() == WIDTH && longest_run(partition).len() == 1
 }
@@ -144,7 +147,7 @@ fn middle<V>(slots: &KeyedSlots<V>) -> usize {
 }
 
 /// Rebuilds a partitioned branch with one partition for each value of the high four bits. Such a partition has room for
-/// all its 16 bytes.
+/// one slot for each of its 16 key bytes.
 fn partition_by_nibble<V>(version: &mut Version<V>, node: &mut Branch<V>) {
     let (terminal, partitions) = take_apart(version, *node);
     let mut by_nibble: Vec<(u8, KeyedSlots<V>)> = Vec::with_capacity(WIDTH);
@@ -212,7 +215,7 @@ fn partition_slots<V>(stamp: Stamp, terminal: Option<Slot<V>>, mut slots: KeyedS
     partitioned(stamp, terminal, partitions.into_iter())
 }
 
-/// How many slots go to each partition if none gets more than `share` and no byte is split.
+/// How many slots go to each partition if none gets more than `share` and each run stays in one partition.
 fn partition_lengths(bytes: impl Iterator<Item = u8>, share: usize) -> Vec<usize> {
     let mut lengths = vec![0];
     let bytes: Vec<u8> = bytes.collect();

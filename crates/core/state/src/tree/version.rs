@@ -57,7 +57,8 @@ impl ShortStamp {
     }
 }
 
-/// An item that a version replaced but did not make. Its stamp is copied here, so that sorting it causes no cache miss.
+/// An item that a version replaced but did not make. Its stamp is copied here, so that testing its age causes no cache
+/// miss.
 pub(super) enum Retired<V> {
     Node(NodeLink<V>, ShortStamp),
     Label(LabelLink, ShortStamp),
@@ -121,7 +122,7 @@ const MAX_SCANNED: usize = 2 * FLUSH_THRESHOLD;
 const FREED_TOGETHER: usize = 32;
 
 impl<V> Version<V> {
-    /// The first version of a lineage of its own.
+    /// Starts a new lineage, and returns its first version.
     pub(super) fn first(touch: fn(&V) -> usize) -> Self {
         let record = Record { parent: Stamp::BEFORE_ALL, children: Vec::new(), ended: false, replaced: Vec::new() };
         let versions = BTreeMap::from([(Stamp::FIRST, record)]);
@@ -259,8 +260,9 @@ impl<V: Value> Version<V> {
     }
 }
 
-/// Frees the nodes and long labels below `root` that are younger than `parent`, and returns the values that are. A node
-/// is never older than its children, so the walk skips old subtrees. It does not recurse.
+/// Frees the nodes and long labels below `root` that are younger than `parent`, and returns the values that are
+/// younger, for the caller to drop. A node is never older than its children, so the walk skips old subtrees. It does
+/// not recurse.
 fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
     let mut values = Vec::new();
     let mut waiting = vec![root];

@@ -135,7 +135,8 @@ pub(in crate::shell) struct Core {
     pub(in crate::shell) runtime: tokio::runtime::Handle,
     pub(in crate::shell) published: watch::Sender<Arc<View>>,
     /// The last log index at the start, until the state has reached it. The state grows fast during this replay, so
-    /// large pages are allowed. If a leader truncates that log, the replay lasts until new entries reach the index.
+    /// transparent huge pages are allowed. If a leader truncates that log, the replay lasts until new entries reach the
+    /// index.
     pub(in crate::shell) replaying: Option<(u64, Option<LargePages>)>,
     /// Set once, when the member stops by itself.
     pub(in crate::shell) fatal: watch::Sender<Option<Fatal>>,

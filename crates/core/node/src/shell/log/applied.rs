@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::reader::LogReader;
 
-/// Bytes of entries that wait in memory, and bytes of one read.
+/// The limit in bytes for the entries in memory, and for one read from the log.
 const WAITING_BYTES_MAX: usize = 1 << 20;
 /// Maximum queued ranges. Each term needs one. Entries beyond them are dropped.
 const RANGES_MAX: usize = 1024;

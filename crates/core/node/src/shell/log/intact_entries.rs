@@ -19,7 +19,7 @@ pub(super) const PLACE_EVERY: u64 = 64 << 10;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IntactEntries {
     files: Vec<IndexedFile>,
-    /// The ids of all entries.
+    /// The terms and indexes of all intact entries, as ranges.
     pub spans: Spans,
     /// The newest membership, with the ID of the entry or snapshot that holds it.
     pub membership: Option<(LogId, Membership)>,
@@ -30,7 +30,7 @@ struct IndexedFile {
     file: SegmentFile,
     /// Entries, with the offset of the record that holds the first of them.
     places: Vec<(Span, u64)>,
-    /// The last entry of the log when the segment was sealed. `None` if no seal was found.
+    /// The last entry of the log when the segment was closed. `None` if its closing record was not found.
     last: Option<LogId>,
     /// The live log has reached `last` again, so the file can be removed.
     is_superseded: bool,

@@ -1,4 +1,8 @@
-//! Positions of Raft entries in the log's segments, for reads and purges. The head of `shell::log` defines the terms.
+//! Positions of Raft entries in the log's segments, for reads and purges.
+//!
+//! A *record* is one write in a segment file, and its `previous` is the entry before its first one. The *ballot* is
+//! Raft's term and vote. The *base* is the entry after which the log begins. A *purge* removes the segments before the
+//! base. A segment's *generation* is its number.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -23,7 +27,7 @@ pub(in crate::shell) struct Places {
     pub(in crate::shell) set_aside: IntactEntries,
     /// The newest segment in which a reader has found damage. The writer seals it, so that it can be purged.
     pub(in crate::shell) damaged_generation: u64,
-    /// The newest committed entry, for the log's end note.
+    /// The newest committed entry, which the writer stores after the last record.
     pub(in crate::shell) committed: LogId,
 }
 

@@ -8,8 +8,8 @@
 //! - Version 4 has a length of four bytes, the same fields, and the dialler's release. Further bytes are left for later
 //!   releases. The response is 16 with a length and the listener's release, or 17 and 18 in place of 1 and 2.
 //!
-//! Commit 82c7595 supports only version 3, and refuses others with code 1. The dialler then retries with version 3.
-//! Afterwards the members use only the formats that both support: see [`member::release`].
+//! The oldest release (commit 82c7595) supports only version 3, and refuses others with code 1. The dialler then
+//! retries with version 3. Afterwards the members use only the formats that both support: see [`member::release`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -53,7 +53,7 @@ const REQUEST_MAX: u64 = 8 * 1024;
 /// The use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Messages of one lane.
+    /// Messages of one lane: control messages or bulk data.
     Lane(Lane),
     /// One snapshot.
     Snapshot,
@@ -479,7 +479,7 @@ mod tests {
     #[tokio::test]
     async fn a_member_of_the_first_version_is_known_by_its_refusal() {
         let refused = greet(true, |mut stream| async move {
-            // Commit 82c7595 treats an unknown version like this.
+            // The oldest release treats an unknown version like this.
             let mut begin = [0; 6];
             stream.read_exact(&mut begin).await.unwrap();
             assert_eq!(begin[4..], [4, 0]);

@@ -5,7 +5,8 @@
 //!
 //! So every folder has a random ID, which the handshake carries. A member saves a peer's folder ID durably before it
 //! accepts the first connection. It always refuses that peer with another ID, and the peer must join under a new number
-//! (see `member::numbering`). Trusting the first connection is safe: the peer has promised this member nothing yet.
+//! (see `member::numbering`). Trusting the first connection is safe: the peer has sent this member no vote or
+//! acknowledgement yet.
 //!
 //! The file has a line `member folder` for each peer, and a checksum. A damaged file is replaced by an empty one,
 //! because it only guards against an operator's mistake, and holds no data.

@@ -21,7 +21,7 @@ use member::release::Release;
 
 /// Maximum number of guests. It exceeds the number of voters of an ensemble.
 pub(super) const UNKNOWN_PEERS_MAX: usize = 16;
-/// The lanes to each peer.
+/// The lanes to each peer. Each has one connection in each direction, so a peer has four connections.
 pub(super) const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
 
 /// The current peers, including guests. A change makes a new set.

@@ -44,8 +44,8 @@ impl SnapshotSender {
         SnapshotSender { store, transport, shared, sending: Arc::default() }
     }
 
-    /// Sends the newest snapshot to a peer, and posts the result. If a transfer to that peer is running, only that one
-    /// reports.
+    /// Sends the newest snapshot to a peer, and posts the result. If a transfer to that peer is running, this call does
+    /// nothing.
     pub(in crate::shell) async fn send(self, to: NodeId) {
         if !self.sending().insert(to) {
             return;

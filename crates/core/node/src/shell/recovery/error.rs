@@ -86,7 +86,8 @@ pub enum RecoveryError {
     },
 }
 
-/// Refuses a snapshot that was copied from another history. The log would be purged in its favour.
+/// Refuses a snapshot that was copied from elsewhere, and whose term contradicts the committed log. Loading it would
+/// discard committed entries.
 pub(super) fn check_history(
     data: &Path,
     snapshot: Option<&SnapshotMeta>,

@@ -11,7 +11,8 @@
 //!   and votes only for candidates whose log reaches it.
 //!
 //! Every record holds the ballot, and so does the end note after the last record. If the log's end is lost with its
-//! note, the member cannot know its promises. Its start is refused, and it must join as a new member.
+//! note, the member cannot know its *promises*: its vote and its acknowledgements. Its start is refused, and it must
+//! join as a new member.
 
 use std::path::Path;
 

@@ -60,7 +60,7 @@ pub struct Recovery<S: Storage> {
     pub writer: LogWriter<S>,
     /// The snapshots.
     pub snapshots: Snapshots<S>,
-    /// Raft's initial ballot and log.
+    /// Raft's initial term, vote and log.
     pub consensus: Recovered<Batch>,
     /// The state of the loaded snapshot, or an empty state.
     pub state: State,
@@ -259,7 +259,7 @@ impl Start<'_> {
         self.open(log).map_err(|refused| self.refused(refused.error))
     }
 
-    /// Replays the log. If no intact snapshot reaches the log's base, the log is replaced first.
+    /// Replays the log. If no intact snapshot reaches the log's beginning, the log is replaced first.
     fn fold_or_start_anew<S: Storage>(
         &self,
         log: Log<S>,

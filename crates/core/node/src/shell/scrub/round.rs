@@ -1,4 +1,5 @@
-//! One round of the scrub: reads each segment and each snapshot once, in small steps.
+//! One round of the *scrub*, the background search for corruption. It reads each segment and each snapshot once, in
+//! small steps.
 //!
 //! A file counts as damaged after two failed reads. The caller supplies the storage and sets the rate, so the simulator
 //! runs the same code as the scrub's thread.
@@ -14,8 +15,8 @@ use crate::shell::snapshots::file::Checking;
 use crate::shell::snapshots::folder::complete;
 use member::{Corruption, Event};
 
-/// A damaged segment is reported again after this many checks, because the member's attempt to purge it may have
-/// failed.
+/// A damaged segment is reported again after this many checks for its removal, because the member's attempt to purge it
+/// may have failed.
 const REPORT_EVERY_CHECKS: u32 = 30;
 
 /// A round that is under way.
@@ -47,7 +48,7 @@ pub enum ScrubStep {
     Over(Event, DamagedSegments),
 }
 
-/// Damaged segments that are still part of the log: the name and a description of the damage, by generation.
+/// Damaged segments that are still part of the log: the name and a description of the damage, by segment number.
 #[derive(Clone, Debug, Default)]
 pub struct DamagedSegments {
     segments: BTreeMap<u64, (String, String)>,

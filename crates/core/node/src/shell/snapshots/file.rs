@@ -2,6 +2,8 @@
 //!
 //! Layout, with sizes in bytes: magic (4), format (1), length of the head (4), head, CRC-32C of all before it (4). The
 //! blocks of the state follow, each with its own checksum.
+//!
+//! The *head* holds the snapshot's last log entry (term and index) and its membership.
 
 use std::io::{self, Read};
 

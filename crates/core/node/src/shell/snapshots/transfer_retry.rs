@@ -1,5 +1,5 @@
-//! Retry and resumption of a snapshot transfer over connections that break, as plain values. The shell and the
-//! simulator both use them.
+//! Retry and resumption of a snapshot transfer over connections that break. These types do no I/O, so the simulator
+//! uses them too.
 
 /// A transfer fails after this many consecutive attempts without progress. The leader may then start a new one.
 const ATTEMPTS_WITHOUT_PROGRESS: u32 = 5;
@@ -7,6 +7,7 @@ const ATTEMPTS_WITHOUT_PROGRESS: u32 = 5;
 /// The sender's progress over all attempts of one transfer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TransferAttempts {
+    /// The highest byte offset that any attempt has reached.
     reached: u64,
     without_progress: u32,
 }
@@ -31,12 +32,12 @@ pub struct PartialSnapshot<F> {
 }
 
 impl<F> PartialSnapshot<F> {
-    /// An empty file for a snapshot of `length` bytes. `mark` identifies the snapshot.
+    /// An empty file for a snapshot of `length` bytes. `mark` is the snapshot's last eight bytes, which identify it.
     pub fn new(length: u64, mark: u64, file: F) -> PartialSnapshot<F> {
         PartialSnapshot { length, mark, file, at: 0 }
     }
 
-    /// Returns this partial file if it belongs to the announced snapshot.
+    /// Returns this partial file if it belongs to the snapshot with this length and mark.
     #[must_use]
     pub fn of(self, length: u64, mark: u64) -> Option<PartialSnapshot<F>> {
         Some(self).filter(|partial| (partial.length, partial.mark) == (length, mark))

@@ -1,4 +1,4 @@
-//! Measurement of the data folder and of the resident memory, for the member's budget and status.
+//! Measurement of the data folder and of the resident memory, for the member's disk budget and status.
 
 use std::io;
 use std::path::Path;

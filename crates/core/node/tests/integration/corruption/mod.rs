@@ -153,7 +153,7 @@ fn a_single_member_recovers_all_data_or_refuses_and_names_the_file() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_read_for_a_while_costs_nothing() {
+fn a_temporarily_unreadable_snapshot_loses_no_data() {
     for members in [1, 3] {
         let mut before = Ensemble::new(members);
         before.fill();

@@ -7,7 +7,7 @@ mod walk;
 
 use std::time::{Duration, Instant};
 
-/// Steps of one walk.
+/// The number of operations in one *walk*, the run of one seed.
 const STEPS: u64 = 200_000;
 
 fn main() {

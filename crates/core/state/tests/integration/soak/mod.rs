@@ -1,4 +1,5 @@
-//! The first steps of the long soak (`cargo xtask soak state`), some of each kind of walk.
+//! A short run of the soak test (`cargo xtask soak state`). Each *walk* applies random operations to the tree and to
+//! reference maps (*oracles*), and compares them.
 
 mod walk;
 

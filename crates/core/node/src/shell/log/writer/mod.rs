@@ -1,6 +1,7 @@
 //! The log writer: encodes Raft's writes as records, makes them durable, and purges old segments.
 //!
-//! The head of `shell::log` defines *ballot*, *base* and *end note*.
+//! The *ballot* is Raft's term and vote. The *base* is the entry after which the log begins. The *end note* follows the
+//! last record, and holds the ballot, the last entry and the commit. A *ticket* is the serial number of a write.
 //!
 //! # Problem
 //!

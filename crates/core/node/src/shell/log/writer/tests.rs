@@ -1,4 +1,6 @@
 //! Tests of the log's content after a purge, and with a full disk.
+//!
+//! The *base* is the entry after which the log begins. A *purge* removes the segments before it.
 
 use std::ops::ControlFlow;
 use std::sync::mpsc::RecvTimeoutError;

@@ -63,7 +63,8 @@ impl Transport {
     fn check_ensemble(&self, handshake: Handshake) -> Result<Handshake, HandshakeError> {
         let membership = &self.peer_set.load().membership;
         let own = membership.ensemble_id;
-        // Before the ensemble is founded, the ID may mark the initial revision. That can come from a restored backup.
+        // Before the ensemble is founded, its ID may be a placeholder with a hash of the initial revision. That
+        // revision can come from a restored backup.
         let has_data = handshake.knows_ensemble() || (own == 0 && handshake.ensemble_id != 0);
         self.shared.inbox.post(Event::PeerHasData { peer: handshake.from, has_data });
         if initial_revision::differ(own, handshake.ensemble_id) {
@@ -137,8 +138,8 @@ impl Transport {
     }
 }
 
-/// Whether a refusal is usual while members join. They know each other by their IDs or by older numbers until they have
-/// the log.
+/// Whether a refusal is usual while members join. Until they have the log, they use configured IDs or outdated member
+/// numbers (see `member::numbering`).
 fn is_part_of_a_join(problem: &HandshakeError) -> bool {
     match problem {
         HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => true,

@@ -491,8 +491,8 @@ impl Transport {
 }
 
 impl PeerSender for Transport {
-    /// Sends a question or an answer of a front end. It is dropped long before the queue is full, so that it never
-    /// breaks a connection.
+    /// Sends a message between protocol servers (see `questions`). It is dropped long before the queue is full, so that
+    /// it never breaks a connection.
     fn offer(&self, to: NodeId, message: &PeerMessage) -> Result<(), PeerAnswer> {
         let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
         let outbox = &peer.lanes[&message.lane()];

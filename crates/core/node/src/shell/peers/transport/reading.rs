@@ -1,7 +1,8 @@
 //! Reading of the inbound lanes: decodes frames, and posts them as events for the member.
 //!
-//! A lane's task waits for the first bytes of a message, and until all four connections are established. Then it gives
-//! the socket to the event loop, and only waits for an error or a timeout.
+//! A *lane* carries either control messages or bulk data, with one connection in each direction. Its task waits for the
+//! first bytes of a message, and until all four connections are established. Then it gives the socket to the event
+//! loop, and only waits for an error or a timeout.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
@@ -26,7 +27,7 @@ use crate::traffic::Flow;
 /// The most bytes of one read.
 pub(in crate::shell) const READ_BYTES: usize = 64 * 1024;
 /// Bytes that one lane may read before the other lanes and the member run. Unit tests use less, so that a socket's
-/// buffer holds several such shares.
+/// buffer can hold several times this limit.
 const BYTES_PER_TURN: usize = if cfg!(test) { 8 * 1024 } else { 1024 * 1024 };
 /// The interval of `Event::Receiving` while a large message arrives.
 const RECEIVING_EVERY: Duration = Duration::from_millis(100);
@@ -40,7 +41,7 @@ const MIXED_BYTES: usize = 64 * 1024;
 /// between large responses would pin much memory.
 #[derive(Default)]
 struct EntryCopier {
-    /// Bytes by which other messages have lately exceeded four times the appends.
+    /// The recent bytes of other messages, minus four times the bytes of `AppendEntries` messages.
     excess: usize,
 }
 
@@ -262,8 +263,8 @@ mod tests {
 
     const PEER: NodeId = NodeId(2);
 
-    /// A lane whose socket holds these messages already, and its far side. A Unix socket delivers within the sender's
-    /// call.
+    /// A lane whose socket holds these messages already, and the peer's end of the socket. With a Unix socket, the
+    /// bytes are readable as soon as the write returns.
     fn lane_with(shared: &Shared, messages: &[PeerMessage]) -> (Inbound, UnixStream) {
         let (near, mut far) = UnixStream::pair().unwrap();
         [&near, &far].into_iter().for_each(|socket| socket.set_nonblocking(true).unwrap());

@@ -1,7 +1,9 @@
-//! The file with the first entry of each term. A snapshot names only its last entry, so a member sends this list before
-//! it. The receiver can then see whether its own commits are of the same history.
+//! The file that lists the index at which each Raft term starts.
 //!
-//! Layout: term and index of each entry (8, 8), then CRC-32C of all before (4).
+//! A snapshot has only the term and index of its last entry. So a member sends this list before a snapshot, and the
+//! receiver checks that its own committed entries have the same terms.
+//!
+//! Layout: 8 bytes of term and 8 bytes of index for each term, and then 4 bytes with the CRC-32C of the list.
 
 use std::io;
 
@@ -28,7 +30,7 @@ impl<S: Storage> Snapshots<S> {
         replace::replace(&mut self.storage, FILE, &bytes).map_err(io::Error::other)
     }
 
-    /// The saved entries. A file that is lost or damaged gives none: no data depend on it.
+    /// Reads the list. A missing or damaged file gives an empty list, because recovery does not need it.
     pub fn term_starts(&mut self) -> Vec<LogId> {
         let bytes = replace::read(&mut self.storage, FILE, FILE_BYTES_MAX).ok().flatten().unwrap_or_default();
         let Some((list, checksum)) = bytes.split_last_chunk() else { return Vec::new() };

@@ -1,4 +1,7 @@
 //! Tests of saving, loading, receiving and retaining snapshots, on storage in memory.
+//!
+//! The *spare* is an obsolete snapshot that the next one overwrites. `alone` means that disk space is short, so only
+//! the new snapshot is kept.
 
 use log::Operation;
 use log::memory::{MemoryFile, MemoryStorage, MisdirectedWrite};
@@ -241,7 +244,7 @@ fn a_state_with_memory_corruption_is_not_saved() {
 /// to it.
 #[test]
 fn the_snapshot_loaded_after_any_crash_survives_a_power_loss() {
-    // The second time the snapshot is written over an old one.
+    // In the second case, the snapshot is written over an old one.
     for before in [&[10][..], &[10, 20, 30]] {
         crash_at_each_step_of_a_save(before);
     }

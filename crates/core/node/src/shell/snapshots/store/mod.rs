@@ -93,7 +93,8 @@ impl Store {
         }
     }
 
-    /// Sets a diverged state aside. The snapshot that replaces it waits for the folder's lock meanwhile.
+    /// Saves a copy of a state that differs from the majority's. The snapshot that replaces it waits for the folder's
+    /// lock meanwhile.
     pub(in crate::shell) async fn keep_diverged(self, request: SnapshotRequest) {
         if let Err(problem) = self.with(move |snapshots| snapshots.keep_diverged(&request)).await {
             warn!("cannot keep the diverged state: {problem}");

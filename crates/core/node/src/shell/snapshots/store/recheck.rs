@@ -1,7 +1,7 @@
 //! Verification of a snapshot after a failed transfer.
 //!
 //! The peer may have refused the file because it is damaged. Without this check, the leader would resend it until the
-//! next scrub.
+//! periodic check of all files finds the damage.
 
 use std::io;
 use std::sync::{Arc, Mutex};

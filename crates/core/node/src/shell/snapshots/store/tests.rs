@@ -1,4 +1,5 @@
-//! Tests of the store on a real folder, without a running member.
+//! Tests of the snapshot store on a real folder, without a running member. A request with `alone` means that disk space
+//! is short, so the new snapshot must replace all others.
 
 use std::path::Path;
 
@@ -27,7 +28,7 @@ fn on_a_full_disk_a_save_removes_the_file_of_an_interrupted_transfer() {
         store.save_all(&SnapshotRequest { meta, state: State::new(&[]), alone }).expect("saves");
     };
     save(1, false);
-    assert!(is_there(), "there is room for both");
+    assert!(is_there(), "with enough disk space, the partial file stays");
     let receiving = store.received.try_lock().expect("no transfer runs");
     save(2, true);
     assert!(is_there(), "a running transfer keeps its file");
