@@ -17,8 +17,10 @@ use state::snapshot::TableSize;
 use crate::beginning::{FIRST, specs};
 use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
-/// The default for the least revision jump of a restore. It exceeds the jumps of 99 live imports into the old
-/// ensemble, without relying on [the clock](member::restored).
+/// The default for the minimum amount by which a restore raises the revision.
+///
+/// The old ensemble may have advanced after the backup, and each live import of another system's data makes its
+/// revision jump. This amount covers 99 such imports. [`member::restored`] adds a safeguard that depends on the clock.
 pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
 
 /// Encodes a member's published state as a backup. The file is the concatenation of the pieces.
@@ -28,7 +30,7 @@ pub fn backup_pieces(view: &View, taken_on: NodeId) -> impl Iterator<Item = Byte
     snapshot_pieces(&meta, &view.state)
 }
 
-/// The header for a backup file of imported data. The caller appends the blocks of a state.
+/// The header for a backup file of imported data. The caller appends the state, in the snapshot format.
 #[must_use]
 pub fn backup_head() -> Bytes {
     snapshot_head(&SnapshotMeta { last: FIRST, membership: Membership::of_voters([NodeId(1)]) })
@@ -70,7 +72,7 @@ pub fn read_backup(file: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<B
     let read = Snapshots::read_only(folder, specs(protocols)).read_whole(name);
     let (meta, state) = read.map_err(|problem| match file.exists() {
         true => problem,
-        // A running member writes its next snapshot over an old one.
+        // A running member renames an old snapshot's file, and reuses it for the next snapshot.
         false => io::Error::new(io::ErrorKind::NotFound, "the member deleted the file during the read"),
     })?;
     backup_of(&meta, state)
@@ -98,7 +100,7 @@ fn backup_of(meta: &SnapshotMeta, state: State) -> io::Result<Backup> {
 }
 
 fn taken_at(meta: &SnapshotMeta) -> io::Result<(u64, u64)> {
-    // Every leader commits an entry before it serves.
+    // Every leader commits an entry before it serves clients, so a usable state has an index above 0.
     if meta.last.index == Index::ZERO {
         return Err(io::Error::other(
             "it is empty: its member had no quorum and had not applied its log. Use another backup",

@@ -31,7 +31,7 @@ pub struct Beginning {
 }
 
 impl Beginning {
-    /// The beginning of an ensemble with the members of `options` and the state of a backup.
+    /// The initial data of an ensemble with the members of `options` and the state of a backup.
     #[must_use]
     pub fn restored(options: &Options, state: State, revisions_ahead: u64, unix_milliseconds: u64) -> Beginning {
         // This number identifies the backup. A founder refuses peers with another backup, with none, or from the old
@@ -102,8 +102,9 @@ pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
 
 /// Sets the membership's feature level for this state, so that releases that cannot read it are refused.
 ///
-/// If one optional table of a protocol has rows, all of them count as used. Otherwise the protocol would wait for all
-/// members before it serves. Recorded decisions also need the newest version.
+/// The level lists the *optional* tables in use: those that not every release knows. If one of a protocol's optional
+/// tables has rows, all of them are listed. Otherwise the protocol could not serve until every member has reported its
+/// version. Records in the decision log also need the newest version.
 fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
     let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
         protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()

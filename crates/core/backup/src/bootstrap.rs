@@ -29,8 +29,8 @@ pub fn bootstrap_from(
     folder_swap::exchange(&options.data, now.as_secs()).map(drop)
 }
 
-/// Whether a backup can be restored to this data folder. It is empty, or its member is stopped and has only waited for
-/// a cluster.
+/// Checks that a backup can be restored to this data folder. The folder must be empty, or belong to a stopped member
+/// that has no data and was never part of a cluster.
 ///
 /// # Errors
 /// The folder holds other data, or its member is running.

@@ -8,9 +8,9 @@ use crate::{Place, Progress};
 /// A continuous backup: see [`restore_archive`](crate::restore_archive).
 #[derive(Clone, Debug)]
 pub struct BackupOptions {
-    /// Where this member writes.
+    /// The folder or URL to which this member writes its backup.
     pub place: Place,
-    /// An empty member bootstraps no ensemble until it knows that this place and its folders hold no backup.
+    /// If set, a member without data bootstraps an ensemble only if this location and its subfolders hold no backup.
     pub checked_before_bootstrap: Option<Place>,
     /// How often newly committed entries are uploaded.
     pub flush_interval: Duration,

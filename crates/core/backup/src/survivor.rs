@@ -25,7 +25,7 @@ pub use self::folder_swap::check_former_folders;
 pub use self::history::{History, LostEntries};
 use crate::beginning::specs;
 
-/// The data folder of a stopped member. Its entries and its state stay on the disk.
+/// The data folder of a stopped member. This value holds only a summary: entries and state are read on demand.
 pub struct Survivor<S: Storage = Folder> {
     /// The folder's owner. If the identity file is lost, the member number is 0 and the names are empty.
     pub identity: Identity,
@@ -35,9 +35,9 @@ pub struct Survivor<S: Storage = Folder> {
     pub term: u64,
     /// The term and the index of the last entry that it acknowledged, whether or not that is intact.
     pub last: (u64, u64),
-    /// Everything up to this entry is certainly committed.
+    /// All entries up to this index are certainly committed.
     pub surely_committed: u64,
-    /// The end of its log is known. Otherwise it may have acknowledged more than `last`.
+    /// Whether the end of the log is known. Otherwise the member may have acknowledged more than `last`.
     pub is_end_known: bool,
     /// A description of each damage that was found.
     pub problems: Vec<String>,
@@ -55,7 +55,8 @@ pub struct Survivor<S: Storage = Folder> {
 /// The folder is in use, is not a member's, or cannot be read.
 pub fn read_survivor(data: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result<Survivor> {
     let foreign = || io::Error::other(format!("{} is not the data folder of a member", data.display()));
-    // A missing subfolder counts as damage. The other subfolder is opened instead, and looks empty to that reader.
+    // A missing subfolder counts as damage. The other subfolder is opened instead. It has no files of the missing kind,
+    // so the log or the snapshots read as empty.
     let existing = |names: [&str; 2]| {
         names.map(|name| data.join(name)).into_iter().find(|path| !matches!(path.try_exists(), Ok(false)))
     };
@@ -66,7 +67,7 @@ pub fn read_survivor(data: &Path, protocols: &[Arc<dyn Protocol>]) -> io::Result
 }
 
 impl<S: Storage> Survivor<S> {
-    /// Reads the two folders of a member. `None` if they are no member's.
+    /// Reads a member's log and snapshot folders. Returns `None` if they hold neither an identity nor data.
     ///
     /// # Errors
     /// The storage fails, or a record is of a newer version.

@@ -1,12 +1,12 @@
-//! Benchmark of group commit, as a ratio to the least cost of durability on the same disk: a bare loop of one write and
-//! one fdatasync with batches of the same bytes, once into a growing file and once into space already written.
+//! Benchmark of group commit. The baseline is a bare loop of one write and one fdatasync, with batches of the same
+//! size. That loop runs once on a growing file, and once on space that was written before.
 //!
 //! `cargo run --release -p conclave-log --example group_commit [FOLDER]` (a folder of its own is made in FOLDER, by
 //! default in the current one, and removed afterwards). The loops alternate, so that disk load affects all alike.
 //!
-//! With large batches on a fast disk the processor is the limit: a batch of 2,000 records takes 0.44 ms of it. So the
-//! ratio falls to 0.6 on a disk in memory. Starting the disk on a part of a batch early (`sync_file_range`) gains 4 to
-//! 14 %, but needs unsafe code.
+//! With large batches on a fast disk the processor is the limit: a batch of 2,000 records takes 0.44 ms of CPU time. So
+//! the log reaches only 60 % of the baseline on a RAM disk. Starting the write-back of a part of a batch early
+//! (`sync_file_range`) gains 4 to 14 %, but needs unsafe code.
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
 use std::error::Error;
@@ -104,7 +104,7 @@ fn log_loop(log: &mut Log<Folder>, batch: &[Append<'_>], batches: usize) -> Resu
     Ok(begin.elapsed())
 }
 
-/// A log all of whose space has been used before.
+/// Opens a log whose next appends go into reused segment files.
 fn recycled(path: &Path) -> Result<Log<Folder>, Box<dyn Error>> {
     let (mut log, ..) = Log::open(Folder::open(path)?, LogOptions::default())?;
     let body = vec![1; 4 << 20];

@@ -121,7 +121,7 @@ impl SegmentFile {
     }
 }
 
-/// Sets segments aside that a salvage has retired.
+/// Renames these segments to `*.aside`, after a salvage has started a new log.
 pub(crate) fn move_aside<S: Storage>(
     disk: &mut Disk<S>,
     generations: impl Iterator<Item = u64>,

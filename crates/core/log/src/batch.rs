@@ -109,7 +109,7 @@ impl<'a> Encoded<'a> {
         slices
     }
 
-    /// The buffer, empty again.
+    /// Clears the buffer, and returns it for the next batch.
     pub(crate) fn into_buffer(mut self) -> Vec<u8> {
         self.copied.clear();
         self.copied.shrink_to(BUFFER_KEPT);

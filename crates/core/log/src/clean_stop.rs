@@ -1,8 +1,8 @@
 //! The file `last-stop`, which holds the sequence of the newest record at the last clean stop.
 //!
-//! The mark that proves the last records durable shares a disk block with them. If that block is lost, the records look
-//! like a torn write. This file is a second proof, in another block. It stays true while the log grows, so it is never
-//! removed.
+//! After each sync, the log writes a *mark*: a header that proves the last records durable. But the mark shares a disk
+//! block with them. If that block is lost, the records look like a torn write. This file is a second proof, in another
+//! block. It stays true while the log grows, so it is never removed.
 //!
 //! Layout: the sequence (8 bytes), then its CRC-32C (4).
 
@@ -15,7 +15,7 @@ const FILE: &str = "last-stop";
 const FILE_BYTES: u64 = 12;
 
 impl<S: Storage> Log<S> {
-    /// Closes the log, and notes its newest record in a file of its own.
+    /// Closes the log, and writes the sequence of its newest record to `last-stop`.
     ///
     /// # Errors
     /// The storage fails, or has no room for that file.

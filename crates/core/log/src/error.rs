@@ -120,7 +120,7 @@ pub enum OpenError {
     UnknownVersion {
         /// The segment's file name.
         file: String,
-        /// The version it names.
+        /// The format version in the segment's header.
         version: u32,
         /// The version this program writes and reads.
         known: u32,
@@ -163,8 +163,8 @@ pub enum AppendError {
         /// The option that sets the limit.
         segment_size: u64,
     },
-    /// The disk has no space for another segment, and the reserve is used up. The log stays usable: purge it or free
-    /// disk space, then retry.
+    /// The disk has no space for another segment, and the preallocated reserve segments are used up. The log stays
+    /// usable: purge it or free disk space, then retry.
     #[error("disk full, and the reserve is used up ({failure}); {appended} records of the batch were appended")]
     Full {
         /// The error from creating the segment.

@@ -24,7 +24,7 @@ const PARTS_MAX: usize = 1024;
 pub struct Folder {
     path: PathBuf,
     folder: OwnedFd,
-    /// Held until this is dropped (or the process ends); `None` if the folder was opened without it.
+    /// The locked file. Closing it releases the lock. `None` if the folder was opened without a lock.
     _lock: Option<OwnedFd>,
     is_writable: bool,
 }
@@ -32,7 +32,7 @@ pub struct Folder {
 /// Why a folder cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// Another process (or another opener in this one) uses it.
+    /// Another process (or another opener in this one) holds the folder's lock.
     #[error("folder {} is locked by {}: stop that process", .path.display(), .holder.as_deref().unwrap_or("another process"))]
     Locked {
         /// The folder.
@@ -94,7 +94,7 @@ impl Folder {
     }
 }
 
-/// Creates the folder and the missing ones above it, each durable in its parent.
+/// Creates the folder and its missing ancestors, and syncs the parent of each.
 fn create_folders(path: &Path) -> Result<(), FolderError> {
     let missing: Vec<&Path> =
         path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();

@@ -29,7 +29,7 @@ use std::fmt;
 
 /// Bytes before the first record.
 pub(crate) const HEADER_BLOCK: u64 = 4096;
-/// Bytes before the first record, as an index.
+/// [`HEADER_BLOCK`] as a `usize`.
 pub(crate) const HEADER_BLOCK_LENGTH: usize = 4096;
 /// Byte offset of the second copy of the segment header. It is in another 512-byte sector than the first.
 pub(crate) const HEADER_COPY: usize = 2048;
@@ -39,7 +39,7 @@ pub const NOTE_MAX: usize = 64;
 pub(crate) const SEGMENT_HEADER: usize = 64;
 /// Bytes of a record header.
 pub(crate) const RECORD_HEADER: u64 = 48;
-/// Bytes of a record header, as an index.
+/// [`RECORD_HEADER`] as a `usize`.
 pub(crate) const RECORD_HEADER_LENGTH: usize = 48;
 /// Records begin at multiples of this.
 pub(crate) const ALIGNMENT: usize = 8;
@@ -106,12 +106,12 @@ pub enum Fault {
     SegmentHeader,
     /// The segment's header is intact, but names another generation than the file does.
     Misplaced {
-        /// The generation it names.
+        /// The generation in the header.
         found: u64,
     },
     /// The file does not have the length its header names.
     Length {
-        /// The length it has, in bytes.
+        /// The file's actual length, in bytes.
         found: u64,
     },
     /// The segment does not continue the one before it.
@@ -180,7 +180,8 @@ impl SegmentHeader {
         self.first.saturating_sub(2)
     }
 
-    /// Whether a salvage began a new log with this segment. A roll never retires the segment that it seals.
+    /// Whether a salvage began a new log with this segment. After a normal roll, `oldest` is below `generation`,
+    /// because the previous segment is still live.
     pub(crate) fn replaces_damaged_log(&self) -> bool {
         self.generation > 1 && self.oldest == self.generation
     }
@@ -237,7 +238,7 @@ impl SegmentHeader {
         block
     }
 
-    /// The chain begins with this: the checksum of the segment's own header.
+    /// The checksum of this header. The segment's first record includes it, which starts the chain.
     pub(crate) fn chain(&self) -> u32 {
         u32_at(&self.encode(), 12)
     }

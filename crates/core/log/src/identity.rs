@@ -1,5 +1,5 @@
-//! Identity of a data folder: a small checked text file that names the ensemble and the member. It is written once,
-//! when the folder is first used, and compared at every start, so that a member never runs on another one's data.
+//! Identity of a data folder: a small text file with a checksum, which names the ensemble and the member. It is written
+//! once, when the folder is first used, and compared at every start, so that a member never runs on another one's data.
 //!
 //! ```text
 //! conclave member folder, format 1

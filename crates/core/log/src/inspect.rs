@@ -103,7 +103,7 @@ pub enum Problem {
     NotOurs,
     /// Its format is not known here.
     UnknownVersion {
-        /// The version it names.
+        /// The format version in the segment's header.
         version: u32,
         /// The version known here.
         known: u32,
@@ -162,8 +162,8 @@ pub fn inspect<S: Storage>(storage: &mut S, mut report: impl FnMut(Finding<'_>))
     Ok(summary)
 }
 
-/// Reads one segment. Returns `None` if it was purged meanwhile. The listing shows that, because a segment is renamed
-/// before its reuse.
+/// Reads one segment. Returns `None` if it was purged meanwhile. A segment is renamed before its reuse, so a listing
+/// after the read detects the purge.
 fn scan_segment<S: Storage>(
     disk: &mut Disk<S>,
     generation: u64,
@@ -249,8 +249,8 @@ fn report_segment(
     Ok(outline)
 }
 
-/// Converts `reason` into the problem to report and the fault for the tail check. A foreign file or an unknown version
-/// also sets the summary's refusal.
+/// Converts `reason` into the problem to report and the fault to pass to [`verdict`]. A foreign file or an unknown
+/// version also sets the summary's refusal.
 fn explain(file: &str, reason: Unreadable, summary: &mut Summary) -> (Problem, Fault) {
     let (problem, refusal) = match reason {
         Unreadable::Fault(fault) => return (Problem::Header(fault), fault),

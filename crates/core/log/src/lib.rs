@@ -23,11 +23,13 @@
 //! | term | meaning |
 //! |---|---|
 //! | segment | A file of fixed size: a header block of 4 KiB, then records. `format.rs` has the layout. |
+//! | live | Part of the log: neither purged nor set aside by a salvage. |
 //! | generation | The number of a segment, from 1. The live segments have contiguous generations. |
 //! | sequence | The number of a record, from 1. It is not a Raft index. |
 //! | chain | The records of a segment, each with the checksum of the previous header. |
 //! | roll, seal | A roll starts the next segment, and ends the old one with a seal record. |
 //! | purge, spare | A purge drops the oldest segments. Their files are kept for reuse, as spares. |
+//! | reserve | Preallocated spares that the log uses only during a *shortage*, when the disk is full. |
 //! | mark | A header after the last record, written after each sync. It proves that the sync returned. |
 //! | note | A few bytes that the caller stores in the mark. They can survive the loss of the last records. |
 //! | salvage | Reading the intact records of a damaged log, and starting a new log. |

@@ -70,8 +70,8 @@ pub(crate) fn load_header_if_readable<S: Storage>(
     })
 }
 
-/// The salt of a segment that has lost its header, if its first record is intact: the checksum of that record's body
-/// confirms it.
+/// Recovers the salt of a segment that has lost its header, from the header checksum of its first record. Returns
+/// `None` unless the checksum of that record's body confirms the salt.
 pub(crate) fn salt_of_first_record<S: Storage>(
     disk: &mut Disk<S>,
     file: &Named<S::File>,

@@ -52,7 +52,7 @@ pub struct LogStatus {
     pub failure: Option<StorageError>,
 }
 
-/// The log of one node. One owner writes; it does its own I/O on the calling thread.
+/// The write-ahead log of one member. It has a single writer, and does blocking I/O on the calling thread.
 ///
 /// Invariants:
 /// - generations of `sealed`, then that of `active`, are contiguous and ascending;
@@ -128,7 +128,7 @@ impl<S: Storage> Log<S> {
             return Ok(());
         }
         let oldest = self.sealed.get(count).map_or(self.active.header.generation, |segment| segment.generation);
-        // A purge may use the space that other records leave free, but only once in a segment.
+        // Data records leave space for one purge record in each segment. Roll if an earlier purge has used that space.
         if self.active.position + PURGE_RECORD + RECORD_HEADER > self.active.header.size {
             self.roll()?;
         }

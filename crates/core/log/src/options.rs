@@ -33,7 +33,7 @@ impl LogOptions {
         self.segment_size - HEADER_BLOCK - RESERVED - RECORD_HEADER
     }
 
-    /// The maximum number of spares, including the reserve.
+    /// The maximum number of unused segment files that the log keeps, including the reserve.
     pub(crate) fn spares(&self) -> usize {
         self.spares_max.max(1) + self.reserve
     }

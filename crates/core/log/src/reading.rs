@@ -59,7 +59,8 @@ pub fn read_records<S: Storage, B>(
         };
         let mut window = Window::new(&mut disk, &file, header.size.min(length));
         let position = usize::try_from(from.offset).unwrap_or(usize::MAX);
-        // Generation and sequence prove the first record, and the chain proves the others.
+        // The checksum before the first record is unknown, so only generation and sequence identify that record. Each
+        // later record must continue the chain.
         let first = RecordHeader::decode(window.at(position, RECORD_HEADER_LENGTH)?, 0, generation, header.salt);
         let mut cursor =
             Cursor { position, next: from.sequence.0, chain: first.map_or(0, |(first, _)| first.previous) };
@@ -92,7 +93,8 @@ pub(crate) fn record_of(link: &Link<'_>) -> Option<Record> {
 }
 
 impl<S: Storage> Log<S> {
-    /// Visits all records, as [`read_records`] does. Records below the last purged sequence may be among them.
+    /// Visits all records, as [`read_records`] does. A purge drops only whole segments, so records below its bound may
+    /// be among them.
     pub fn replay<B>(&mut self, visit: impl FnMut(Place, Record) -> ControlFlow<B>) -> Result<Option<B>, OpenError> {
         let status = self.status();
         let generation = self.sealed.front().map_or(status.generation, |oldest| oldest.generation);
@@ -100,7 +102,7 @@ impl<S: Storage> Log<S> {
         read_records(&mut self.disk.storage, first, status.last, visit)
     }
 
-    /// All records at once, for a log that is known to be short.
+    /// Loads all records into memory. Use it only for a short log.
     pub fn records(&mut self) -> Result<Vec<Record>, OpenError> {
         let mut records = Vec::new();
         self.replay(|_, record| {

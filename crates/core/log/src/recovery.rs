@@ -50,9 +50,9 @@ use crate::window::{Content, PIECE, Window};
 pub struct RecoveryReport {
     /// There was no log; an empty one was created.
     pub created: bool,
-    /// Live segments.
+    /// The number of segments in the log.
     pub segments: usize,
-    /// The newest sequence in the log, the log's own records included. 0 if there is none.
+    /// The newest sequence in the log, including seals and purge records. 0 if there is none.
     pub last: Sequence,
     /// The log ended with a mark, so no acknowledged record can have followed.
     pub marked: bool,
@@ -71,11 +71,11 @@ pub struct RecoveryReport {
 pub struct Cut {
     /// The segment's file name.
     pub file: String,
-    /// Where in it the cut was made, in bytes.
+    /// The byte offset at which the erased tail began.
     pub offset: u64,
     /// The first sequence that was cut.
     pub first: Sequence,
-    /// How many records with an intact header were found behind the cut.
+    /// How many records with an intact header were found after that offset.
     pub records: usize,
 }
 
@@ -125,7 +125,8 @@ struct Segment<F> {
 impl<S: Storage> Log<S> {
     /// Opens the log in a folder, or creates it. Loads all records into memory, and returns them.
     ///
-    /// All returned records are durable. Records below the last purged sequence may be among them.
+    /// All returned records are durable. A purge drops only whole segments, so records below its bound may be among
+    /// them.
     pub fn open(storage: S, options: LogOptions) -> Result<(Log<S>, Vec<Record>, RecoveryReport), OpenError> {
         let (mut log, report) = Log::open_or_return(storage, options).map_err(|refused| refused.error)?;
         let records = log.records()?;
@@ -302,7 +303,7 @@ fn repair<S: Storage>(
     let mut retired: Vec<Sealed> = segments.drain(..extent.begin).map(|segment| sealed(&segment.scan)).collect();
     let oldest = segments.first().and_then(|segment| segment.scan.outline.ok()).unwrap_or(outline);
     if oldest.header.replaces_damaged_log() {
-        // A salvage was interrupted. Nothing has purged these segments.
+        // A salvage was interrupted. The older segments may hold the last copy of a record, so keep them.
         move_aside(&mut disk, retired.drain(..).map(|segment| segment.generation))?;
     }
     let sealed = segments.iter().map(|segment| sealed(&segment.scan)).collect();
@@ -355,7 +356,7 @@ fn sealed(scan: &SegmentScan) -> Sealed {
     Sealed { generation: scan.generation, first, size }
 }
 
-/// Erases records behind the end of the log, so that no later recovery can find them chained to a record that is
+/// Erases records after the end of the log, so that no later recovery can find them chained to a record that is
 /// written in their place.
 fn erase_tail<S: Storage>(
     disk: &mut Disk<S>,

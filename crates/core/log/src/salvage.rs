@@ -12,8 +12,9 @@
 //! **A salvage erases nothing.** [`salvage`] only reads. It skips the damage, returns every intact record, and reports
 //! whether the end of the log is known ([`KnownEnd`]).
 //!
-//! [`Salvage::replace_log`] then writes a segment with the next generation, whose header retires all older segments.
-//! One rename makes that segment live. The old ones are then [set aside](crate::aside), after a crash by the next open.
+//! [`Salvage::replace_log`] then writes a segment with the next generation, whose header excludes all older segments
+//! from the log. One rename makes that segment live. The old ones are then [set aside](crate::aside), after a crash by
+//! the next open.
 //!
 //! # Example
 //!
@@ -203,7 +204,8 @@ impl Scan {
             self.record_gap();
         }
         self.durable = self.durable.max(outline.durable());
-        // A failing disk may return less on this second pass. So use the outline of the records that were visited.
+        // A failing disk may return less on this second pass. So continue with this pass's result, which matches the
+        // visited records.
         let outline = Outline::read(&mut window, header, &mut |link| self.visit_record(link, visit))?;
         self.due = Some((generation + 1, outline.next, outline.chain));
         self.ended = false;
@@ -363,7 +365,7 @@ impl Salvage {
     }
 }
 
-/// A file for the first segment of a new log. A spare comes first, so that a full disk does not stop a repair.
+/// Returns a file for the first segment of a new log. Prefers a spare, so that a full disk does not stop a repair.
 fn unused_file<S: Storage>(
     disk: &mut Disk<S>,
     names: &[String],

@@ -1,6 +1,7 @@
 //! The segment files of an open log: the active one, the sealed ones, and the crash-safe creation of new ones.
 //!
-//! The [crate's head](crate) defines the terms generation, seal and spare.
+//! A segment's number is its *generation*, and a *seal* is its final record. A segment is *live* while it is part of
+//! the log. A *spare* is an unused file that can become a segment. The *reserve* is the spares kept for a full disk.
 
 use std::io::IoSlice;
 
@@ -14,11 +15,11 @@ use crate::storage::Storage;
 pub(crate) struct Active<F> {
     pub(crate) file: Named<F>,
     pub(crate) header: SegmentHeader,
-    /// Where the next record goes. Multiple of 8, at most `header.size - RECORD_HEADER`.
+    /// The byte offset of the next record: a multiple of 8, and at most `header.size - RECORD_HEADER`.
     pub(crate) position: u64,
-    /// Everything before this has been written at least once: overwriting it changes no metadata of the file system.
+    /// All bytes before this offset were written at least once, so overwriting them changes no file system metadata.
     pub(crate) written: u64,
-    /// Checksum of the last header.
+    /// The checksum of the last header. The next record includes it, which chains the records.
     pub(crate) chain: u32,
 }
 
@@ -26,13 +27,13 @@ pub(crate) struct Active<F> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sealed {
     pub(crate) generation: u64,
-    /// Sequence of its first record.
+    /// The sequence number of the segment's first record.
     pub(crate) first: u64,
-    /// Bytes of its file.
+    /// The file's length in bytes.
     pub(crate) size: u64,
 }
 
-/// Makes a segment from a spare or a new file. The file gets its live name only after its header is durable.
+/// Makes a segment from a spare or a new file. The file is renamed to `*.segment` only after its header is durable.
 pub(crate) fn make_segment<S: Storage>(
     disk: &mut Disk<S>,
     header: SegmentHeader,
@@ -76,7 +77,7 @@ pub(crate) fn make_spare<S: Storage>(disk: &mut Disk<S>, number: u64, size: u64)
     Ok(name)
 }
 
-/// A file of full length with a durable header, under a name that makes it no part of the log yet.
+/// Creates a preallocated file with a durable header. It is named `*.unfinished`, so it is not part of the log yet.
 fn new_file<S: Storage>(disk: &mut Disk<S>, header: SegmentHeader) -> Result<Named<S::File>, StorageError> {
     let file = disk.create(unfinished_name(header.generation))?;
     crash_site("log.segment.after-create");

@@ -43,7 +43,7 @@ pub(crate) struct Outline {
     pub(crate) position: usize,
     /// The sequence expected at that offset.
     pub(crate) next: u64,
-    /// Checksum of its last header.
+    /// The checksum of the last header in the chain.
     pub(crate) chain: u32,
     /// The reason why the chain ends.
     pub(crate) stop: Stop,

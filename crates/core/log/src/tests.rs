@@ -48,7 +48,7 @@ fn evidence(bytes: &[u8], header: &SegmentHeader, from: usize) -> Evidence {
     Evidence::behind(&mut (bytes, &Lost::default()), header, from).expect("no storage is read").0
 }
 
-/// Puts another header in place of the second record's, with a checksum of its own.
+/// A segment of three records. `change` edits the second record's header, which then gets a valid checksum.
 fn with_second_header(change: impl FnOnce(&mut RecordHeader)) -> Vec<u8> {
     let mut bytes = filled(&[b"first", b"second", b"third"]);
     let second = HEADER_BLOCK_LENGTH + 56;
@@ -92,7 +92,7 @@ fn each_wrong_header_field_breaks_the_chain() {
 
 /// A lost write leaves a stale first record. The second record is chained to the lost one, so it is rejected.
 #[test]
-fn a_record_written_behind_another_predecessor_is_not_read() {
+fn a_record_chained_to_another_predecessor_is_rejected() {
     let old = filled(&[b"aaaaa", b"second"]);
     let mut mixed = filled(&[b"bbbbb", b"second"]);
     assert_eq!(walk(&mixed).0, 2);

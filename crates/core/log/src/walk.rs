@@ -77,7 +77,7 @@ impl<'a> Walk<'a> {
         let Some(padded) = self.bytes.get(begin..end).filter(|_| header.durable < header.sequence) else {
             return Err(Stop::Broken(Fault::Impossible));
         };
-        // The padding is zero if it is intact: it is part of the checksum.
+        // The checksum covers the padding too, so the padding needs no separate check.
         if header.body != body_checksum(salt, &[padded]) {
             return Err(Stop::Broken(Fault::Body));
         }
@@ -122,7 +122,7 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    /// At the first record.
+    /// A cursor at the segment's first record.
     pub(crate) fn new(header: &SegmentHeader) -> Cursor {
         Cursor { position: HEADER_BLOCK_LENGTH, next: header.first, chain: header.chain() }
     }

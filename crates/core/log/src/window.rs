@@ -1,4 +1,5 @@
-//! A sliding read buffer over a segment file. It holds one piece or one record in memory, however large the file is.
+//! A sliding read buffer over a segment file. It holds [`PIECE`] bytes or one record in memory, however large the file
+//! is.
 
 use crate::disk::{Disk, Named};
 use crate::error::StorageError;

@@ -1,5 +1,5 @@
-//! Long runs of zeros, as the unused part of a segment has them. These functions are not generic, so debug builds of
-//! other crates use this crate's optimised code.
+//! Helpers for long runs of zeros, such as the unused part of a segment. These functions are not generic, so debug
+//! builds of other crates use this crate's optimised code.
 
 /// Zeros are compared in blocks of this size.
 const BLOCK: [u8; 512] = [0; 512];

@@ -17,6 +17,9 @@
 //! - An *evicted* entry is only on the disk. A *fetch* reads it back.
 //! - The *diary* is the operator's record of elections and their causes.
 //! - A *ticket* numbers a disk write. A *tag* identifies a request of the driver.
+//! - A *settled* membership is one that is not joint.
+//! - *Leader stickiness* is a member's refusal to vote while it has contact with a leader.
+//! - A *fast failover* is an election right after the connection to the leader breaks, without a timeout.
 //! - Section numbers refer to the *thesis*: Diego Ongaro, "Consensus: Bridging Theory and Practice", Stanford, 2014.
 //!
 //! # The protocol

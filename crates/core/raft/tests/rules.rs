@@ -32,7 +32,7 @@ fn shown_by(row: &str) -> Vec<&str> {
 #[test]
 fn every_rule_names_its_scripts_and_every_script_has_its_rule() {
     let raft = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let crates = raft.ancestors().nth(2).expect("it lies among the other crates");
+    let crates = raft.ancestors().nth(2).expect("this crate is in `crates/core`");
     let page = fs::read_to_string(raft.join("tests/rules.md")).expect("the page is there");
 
     let name = |path: PathBuf| path.file_name().map(|name| name.to_string_lossy().into_owned());

@@ -41,7 +41,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
     }
     while let Some((before, rest)) = earlier.split_last() {
         let began = first_change(listings, chosen.id);
-        // Overlapping ensembles are ambiguous, unless the other one is a trial restore that ended before its origin.
+        // Two ensembles that ran at the same time are ambiguous. The exception is a test restore of the chosen ensemble
+        // that stopped first.
         let is_rival = |other: &&Ensemble| {
             began.is_some_and(|began| other.changed > began) && !may_descend(other.revision, chosen.revision)
         };
@@ -77,7 +78,8 @@ fn ensembles(listings: &[Listing]) -> io::Result<Vec<Ensemble>> {
                 known.revision = known.revision.max(revision);
             }
         }
-        // The time in `newest` counts even if all objects of its ensemble are gone.
+        // The object `newest` records the time of the last change. That time counts even if all objects of its ensemble
+        // are gone.
         if let Ok(noted) = &listing.newest {
             for object in noted.objects() {
                 found

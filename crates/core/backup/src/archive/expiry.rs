@@ -10,7 +10,7 @@ use super::points::points;
 use super::{Object, ObjectStore, may_descend, named};
 use crate::BackupOptions;
 
-/// The number of expired objects at which one listing stops collecting `entries` objects.
+/// The most expired `entries` objects that one pass collects, to bound memory. Further passes delete the rest.
 const DELETES_MAX: usize = 50_000;
 /// Deleting stops after this number of consecutive failures. A bucket with object lock would refuse thousands.
 const REFUSALS_MAX: usize = 16;
@@ -54,8 +54,9 @@ pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = St
     result
 }
 
-/// The time by which objects expire after a full copy at `now_milliseconds`. A clock that has jumped ahead must not
-/// expire the whole history at once, so a long step counts only from the next full copy on.
+/// The current time for retention, after a full copy at `now_milliseconds`. A clock that jumps ahead must not expire
+/// the whole history at once. So the result is at most two snapshot intervals after the previous copy, or [`STEP_MIN`]
+/// if that is longer.
 pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
     let before =
         points(objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
@@ -115,8 +116,8 @@ pub(super) fn expiry(
         Object::Snapshot { ensemble, revision: other, .. } if !may_descend(revision, other) => Some(ensemble),
         _ => None,
     }));
-    // The first snapshot of a restored ensemble has the time of its backup. Only a second one shows that it has run for
-    // `keep`.
+    // The first snapshot of a restored ensemble has the time of its backup. So only a second snapshot older than `keep`
+    // proves that the ensemble has run that long.
     let outlived_others = old_times.len() > 1;
     // Only ensembles in this listing may expire. One that appears later is new.
     let others: BTreeSet<u64> =

@@ -11,7 +11,7 @@ use node::Handle;
 use super::Place;
 use super::outline::Outline;
 
-/// The pauses between two checks of the store.
+/// The pauses before the next check of the backup's store: after an error, and after a backup was found.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(2);
 const PAUSE_AFTER_BACKUP: Duration = Duration::from_secs(60);
 

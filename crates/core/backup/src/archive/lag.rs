@@ -70,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_idle_backup_has_no_lag_and_a_busy_one_only_that_of_its_last_rounds() {
+    fn an_idle_backup_has_no_lag_and_a_busy_one_lags_only_by_its_latest_uploads() {
         let mut lag = Lag::default();
         let mut since = |applied: u64, saved, now| {
             lag.observe(RestorePoint { index: applied, revision: applied, unix_milliseconds: 0 }, saved, now);
             lag.since
         };
         assert_eq!([since(5, 5, 100), since(5, 5, 9000)], [None, None]);
-        assert_eq!([since(6, 5, 9100), since(9, 5, 20_000)], [Some(9100), Some(9100)], "the store is absent");
+        assert_eq!([since(6, 5, 9100), since(9, 5, 20_000)], [Some(9100), Some(9100)], "uploads are stalled");
         for round in 10..20 {
             let found = since(round + 1, round, round * 5000);
             assert!(round == 10 || found == Some((round - 1) * 5000), "{round}: {found:?}");

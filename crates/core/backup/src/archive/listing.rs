@@ -11,14 +11,14 @@ pub(super) struct Listing {
     names: Vec<String>,
     /// In the order of their names.
     pub(super) objects: Vec<Object>,
-    /// Objects that `newest` names but that do not exist.
+    /// Missing objects that are named in `newest`, the archive's record of its latest uploads.
     pub(super) lost: Vec<Object>,
     pub(super) newest: io::Result<Newest>,
 }
 
 impl Listing {
-    /// Lists the place, then each of its subfolders. Below a member's own archive, folders without permission are
-    /// skipped.
+    /// Lists `place`, then each of its subfolders. If `place` is itself an archive in the file system, subfolders
+    /// without read permission are skipped.
     pub(super) fn read_all(place: &Place) -> io::Result<Vec<Listing>> {
         let mut listings: Vec<Listing> = Vec::new();
         for folder in place.with_folders()? {
@@ -41,7 +41,7 @@ impl Listing {
         Ok(Listing { place, names, objects, lost, newest })
     }
 
-    /// The last entry of this ensemble that can be restored from here.
+    /// The last log index of the ensemble `of` that this archive can restore.
     pub(super) fn reach(&self, of: u64) -> Option<u64> {
         let is_own_state = |object: &&Object| matches!(object, Object::Snapshot { ensemble, .. } if *ensemble == of);
         self.objects.iter().rfind(is_own_state).map(|state| reach(&self.objects, of, state.last()))
@@ -66,7 +66,7 @@ impl Listing {
         Some(if names.is_empty() { self.place.within(format!("{of:016x}-*.snapshot")) } else { names.join(", ") })
     }
 
-    /// Refuses to end at `entry` if a later object is there under another name, as after `gzip`.
+    /// Fails if an object with entries after the index `entry` exists only with an added suffix, such as `.gz`.
     pub(super) fn refuse_renamed(&self, of: u64, entry: u64) -> io::Result<()> {
         for name in &self.names {
             let Some((end, _)) = name.match_indices('.').nth(1) else { continue };
@@ -81,7 +81,7 @@ impl Listing {
         Ok(())
     }
 
-    /// The error for a text that begins with the name of an object.
+    /// Builds an error from `text`, which begins with an object's name. Prefixes that name with the subfolder.
     pub(super) fn failure(&self, text: impl std::fmt::Display) -> io::Error {
         io::Error::other(self.place.within(text))
     }

@@ -133,8 +133,8 @@ impl Object {
     }
 }
 
-/// Whether an ensemble at `revision` may have been restored from one at the revision `origin`. A restore advances the
-/// revision by at least twice the threshold here.
+/// Whether an ensemble at `revision` may have been restored from one at the revision `origin`. A restore raises the
+/// revision by at least a billion. Half of that suffices here, because the origin may have advanced too.
 fn may_descend(revision: u64, origin: u64) -> bool {
     revision.saturating_sub(origin) >= 500_000_000
 }
@@ -167,7 +167,7 @@ fn encode_entries(previous: u64, entries: &[Entry<Batch>]) -> Bytes {
     parts.concat().into()
 }
 
-/// The index of the entry before, and the entries.
+/// Decodes an `entries` object. Returns the index before its first entry, and the entries.
 fn decode_entries(mut bytes: Bytes) -> io::Result<(u64, Vec<Entry<Batch>>)> {
     let damaged = |reason| io::Error::other(format!("corrupt list of entries: {reason}"));
     let content = bytes.len().checked_sub(4).ok_or_else(|| damaged("it is too short"))?;

@@ -65,7 +65,7 @@ const UNFINISHED: &str = ".unfinished";
 /// A put syncs its file each time it has written this many bytes.
 const SYNC_EVERY: u64 = 4 << 20;
 
-/// A folder of files. Several stores can share it: each holds the mutex only for one step.
+/// A folder of files. Several stores can share it: each holds the mutex only for one file operation.
 pub struct FolderStore<S: Storage = Folder>(Arc<Mutex<S>>);
 
 impl FolderStore {
@@ -77,7 +77,8 @@ impl FolderStore {
         FolderStore::over(Folder::open(path).map_err(io::Error::other)?)
     }
 
-    /// Like `open`, but shares the folder and its lock with the stores behind `held`, if one of them still exists.
+    /// Like `open`, but shares the folder and its lock with the stores that earlier calls with the same `held`
+    /// returned, if one is still open.
     pub(super) fn shared(path: &Path, held: &mut Weak<Mutex<Folder>>) -> io::Result<FolderStore> {
         let store = held.upgrade().map_or_else(|| FolderStore::open(path), |folder| Ok(FolderStore(folder)))?;
         *held = Arc::downgrade(&store.0);

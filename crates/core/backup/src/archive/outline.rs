@@ -52,7 +52,7 @@ mod tests {
 
     use super::*;
 
-    /// A full copy and 100,000 objects of ten entries, of which one is lost. It can only be listed.
+    /// A store with a snapshot and 100,000 objects of ten entries each. One object is missing. Only `visit` works.
     struct Week;
 
     fn entries(number: u64) -> Object {

@@ -55,14 +55,15 @@ impl Place {
         Place { folder: folder.to_owned(), ..self.clone() }
     }
 
-    /// The same place, with each store wrapped.
+    /// The same place, but each store that it opens passes through `wrap`, for example to add encryption.
     #[must_use]
     pub fn wrapped(self, wrap: impl Fn(Store) -> Store + Send + Sync + 'static) -> Place {
         let inner = Arc::clone(&self.open);
         Place { open: Arc::new(move |folder: &str, writes: bool| inner(folder, writes).map(&wrap)), ..self }
     }
 
-    /// The same place, where objects are encrypted for these public keys. The member then opens no object.
+    /// The same place, where objects are encrypted for these public keys. The member lacks the secret keys, so it reads
+    /// no object there.
     #[must_use]
     pub fn encrypted_for(self, recipients: &[String]) -> Place {
         let mut recipients = recipients.to_vec();
@@ -70,7 +71,7 @@ impl Place {
         Place { keys: Some(crc32c::crc32c(recipients.join(",").as_bytes())), ..self }
     }
 
-    /// Its path, if it is in the file system.
+    /// The path in the file system. `None` for a URL, and for a subfolder from [`below`](Place::below).
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
         self.path.as_deref().filter(|_| self.folder.is_empty())
@@ -82,7 +83,7 @@ impl Place {
     /// The store fails.
     pub fn with_folders(&self) -> io::Result<Vec<Place>> {
         let mut folders = if self.folder.is_empty() { self.read()?.folders()? } else { Vec::new() };
-        // File systems have folders of their own.
+        // Skip the folders that file systems create themselves, such as `lost+found` and `.snapshot`.
         folders.retain(|folder| folder != "lost+found" && !folder.starts_with('.'));
         Ok(std::iter::once(self.clone()).chain(folders.iter().map(|folder| self.below(folder))).collect())
     }
@@ -103,7 +104,7 @@ impl Place {
         self.keys
     }
 
-    /// Puts the folder before a text that begins with the name of an object.
+    /// Prefixes `text`, which begins with an object's name, with this place's subfolder.
     pub(super) fn within(&self, text: impl fmt::Display) -> String {
         if self.folder.is_empty() { text.to_string() } else { format!("{}/{text}", self.folder) }
     }

@@ -1,4 +1,4 @@
-//! Restore points: the positions in the history of an ensemble that the object names of an archive show.
+//! Restore points: the positions in an ensemble's history that an archive can restore, derived from its object names.
 
 use super::Object;
 
@@ -18,9 +18,9 @@ pub enum Until {
 pub struct RestorePoint {
     /// The index of the last applied entry.
     pub index: u64,
-    /// Its revision.
+    /// The revision of the state after that entry.
     pub revision: u64,
-    /// The leader's time of the last change before it, in milliseconds since 1970.
+    /// The leader's time of the last change up to that entry, in milliseconds since 1970.
     pub unix_milliseconds: u64,
 }
 

@@ -28,7 +28,8 @@ pub struct Restored {
     pub ensemble_id: u64,
     /// The archive that the state was read from.
     pub from: Place,
-    /// The other ensembles of the archive, with the time of the last change of each. Empty if the ensemble was named.
+    /// The other ensembles of the archive, with the time of the last change of each. Empty if the caller chose the
+    /// ensemble.
     pub others: Vec<(u64, u64)>,
 }
 
@@ -172,7 +173,7 @@ fn replay(
                     break 'objects;
                 }
             }
-            // Otherwise the state would keep every old row since the full copy.
+            // Free the compacted history. Otherwise the state would keep every old row since the snapshot.
             state.reclaim(usize::MAX);
             last = LogId::new(entry.term, Index(index));
         }

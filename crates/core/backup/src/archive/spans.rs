@@ -10,7 +10,8 @@ use super::entries::read_entries;
 use super::{Object, ObjectStore, RestorePoint, named};
 use crate::BackupOptions;
 
-/// The most objects that are read to find one end of a span. One is usually enough, unless it holds only elections.
+/// The most objects that are read to find one end of a span. One is usually enough, unless its entries change no data,
+/// like the no-ops of new leaders.
 const READS_MAX: usize = 16;
 
 /// A part of an archive without a gap.
@@ -32,9 +33,9 @@ pub struct ArchiveSpan {
 /// The newest spans of an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchiveSpans {
-    /// The oldest first.
+    /// The spans, oldest first.
     pub spans: Vec<ArchiveSpan>,
-    /// The number of older ones.
+    /// The number of older spans that the limit excludes.
     pub left_out: usize,
     /// See [`ObjectStore::listed_bytes`].
     pub listed_bytes: u64,
@@ -68,7 +69,7 @@ pub fn spans(options: &BackupOptions, limit: usize) -> io::Result<ArchiveSpans> 
     Ok(ArchiveSpans { spans, left_out, listed_bytes })
 }
 
-/// One pass over the sorted objects: a week of backups has more than 100,000.
+/// Groups the sorted objects into spans. It takes linear time, because a week of backups has over 100,000 objects.
 fn runs(objects: &[Object]) -> Vec<Run<'_>> {
     let mut entries = objects.iter().peekable();
     let mut runs: Vec<Run<'_>> = Vec::new();

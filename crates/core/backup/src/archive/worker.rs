@@ -38,7 +38,7 @@ pub(crate) struct ArchiveWorker {
     uploader: Arc<Mutex<Uploader>>,
     flush_interval: Duration,
     waiting: AppliedEntries,
-    /// Ends the check before a bootstrap when it is dropped.
+    /// Dropping this sender stops the [`guard`] thread, which looks for an existing backup before a bootstrap.
     _checking: Sender<()>,
 }
 
@@ -58,7 +58,7 @@ struct Uploader {
     problem: Option<String>,
     is_deleting: bool,
     verified: Instant,
-    /// The last received index, and the time since which no entry has followed although the member has applied more.
+    /// The last received index and the start of the wait, while the member has applied entries that have not arrived.
     stalled_at: Option<(u64, Instant)>,
     member: Handle,
 }
@@ -72,7 +72,7 @@ fn lock(uploader: &Mutex<Uploader>) -> MutexGuard<'_, Uploader> {
 }
 
 impl ArchiveWorker {
-    /// Keeps the continuous backup of this member on a thread of its own, which ends after the member has stopped.
+    /// Runs the continuous backup of this member on a thread of its own, which ends after the member has stopped.
     ///
     /// # Errors
     /// The thread cannot be started.
@@ -130,7 +130,8 @@ impl ArchiveWorker {
         }
     }
 
-    /// Waits up to `timeout` for the next entry. Returns true if the member has stopped, and no more can be taken.
+    /// Waits up to `timeout` for the next entry. Returns true if the member has stopped, and the writer can receive no
+    /// further entry.
     fn take(&mut self, timeout: Duration) -> bool {
         let uploader = lock(&self.uploader);
         let is_blocked = uploader.is_failing && uploader.writer.is_full();

@@ -53,7 +53,7 @@ pub(super) struct ArchiveWriter {
     reports: Vec<Archived>,
 }
 
-/// A full copy that was begun. Any thread can put it.
+/// A snapshot that is ready for upload, on any thread.
 pub(super) struct FullCopy {
     pub(super) object: Object,
     /// The leader's time of its last change.
@@ -206,8 +206,8 @@ impl ArchiveWriter {
         Ok(())
     }
 
-    /// Asks for a full copy if the newest moment can no longer be restored, as after a lifecycle rule or an emptied
-    /// bucket.
+    /// Lists the store, and schedules a full copy if the newest saved entry can no longer be restored. A bucket's
+    /// lifecycle rule or an operator may have deleted objects.
     pub(super) fn verify(&mut self, store: &mut dyn ObjectStore) -> io::Result<()> {
         let Some(progress) = self.progress.as_ref().filter(|_| !self.is_copying && !self.has_gap) else {
             return Ok(());

@@ -1,5 +1,8 @@
 //! Crash-safe replacement of the subfolders of a member's data folder.
 //!
+//! A recovery or a restore first *stages* the new subfolders in a temporary folder. The old ones are *set aside*: they
+//! move to a *former folder*, named `before-*`, and stay there.
+//!
 //! The data folder itself may be a mount point, so it is never renamed. The old log moves aside first, and the new log
 //! arrives last. In between there is no log, so a member cannot start on a mix of old and new folders.
 
@@ -16,13 +19,13 @@ use node::{
 
 /// The subfolders that are replaced before the new log arrives.
 const OTHERS: [&str; 3] = [SNAPSHOT_FOLDER, PEERS_FOLDER, DIARY_FOLDER];
-/// The most recoveries whose old data a data folder keeps. Only an operator can decide to delete those data.
+/// The maximum number of former folders. At the limit a recovery fails, because only an operator may delete old data.
 const FORMER_FOLDERS_MAX: usize = 8;
 
-/// Whether a data folder may keep the data from before one more recovery.
+/// Checks that the data folder may get one more `before-*` folder, in which a recovery keeps the old data.
 ///
 /// # Errors
-/// It has reached the limit, or cannot be read.
+/// The data folder has reached the limit, or cannot be read.
 pub fn check_former_folders(data: &Path) -> io::Result<()> {
     let former = former_folders(data)?;
     match former.first().filter(|_| former.len() >= FORMER_FOLDERS_MAX) {
@@ -38,7 +41,7 @@ pub fn check_former_folders(data: &Path) -> io::Result<()> {
 /// Clears the staging folder for the new data, and returns options that point to it.
 pub(crate) fn prepare(options: &Options) -> io::Result<Options> {
     check_former_folders(&options.data)?;
-    // A lost log must not look like one that was set aside.
+    // Create the log folder if it is lost. Otherwise `is_half_done` would report an interrupted exchange.
     fs::create_dir_all(options.data.join(LOG_FOLDER))?;
     let data = unfinished(&options.data);
     if data.exists() {
@@ -56,12 +59,12 @@ fn is_half_done(data: &Path) -> bool {
 /// Replaces the old subfolders with the staged ones. Returns the folder that now holds the old ones.
 pub(crate) fn exchange(data: &Path, unix_seconds: u64) -> io::Result<PathBuf> {
     for folder in OTHERS {
-        // After a crash, a staged subfolder shows that its counterpart in the data folder is still the old one.
+        // Stage every subfolder, even an empty one. After a crash, a missing one then means that it is installed.
         fs::create_dir_all(unfinished(data).join(folder))?;
     }
     sync(&unfinished(data))?;
     crash_site("survivor.before-setting-aside");
-    // A script may repeat the command within a second.
+    // Take the next free name, because a script may run two recoveries within one second.
     let name = |seconds: u64| data.join(format!("{FORMER_FOLDER}{seconds}"));
     let aside = name((unix_seconds..u64::MAX).find(|seconds| !name(*seconds).is_dir()).unwrap_or(unix_seconds));
     fs::create_dir(&aside)

@@ -30,7 +30,7 @@ pub struct History {
     pub last: (u64, u64),
     /// The membership after the last entry.
     pub members: Members,
-    /// Later entries that a member has acknowledged.
+    /// The entries after `last` that a member acknowledged, but that cannot be replayed.
     pub lost: Option<LostEntries>,
     /// The name and the commit index of each member whose committed entries differ from this history.
     pub conflicts: Vec<(String, u64)>,
@@ -115,7 +115,7 @@ impl History {
         self.state.revision().saturating_add(REVISIONS_AHEAD)
     }
 
-    /// The beginning of an ensemble whose only member is that of `options`.
+    /// The initial data of an ensemble whose only member is that of `options`.
     ///
     /// # Errors
     /// Neither the history nor the options list that member.

@@ -1,5 +1,5 @@
 //! Tests of a running member's background work, with real files, threads and sockets: scrubbing, the continuous backup,
-//! a snapshot transfer over a connection that breaks, and recovery from a survivor.
+//! a snapshot transfer over a connection that breaks, and recovery from the data folder of a surviving member.
 
 use std::fs::File;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -123,7 +123,7 @@ async fn scrubbing_repairs_damaged_files_and_the_folder_can_start_a_new_ensemble
     let place = std::fs::metadata(&data).unwrap().ino();
     let aside = force_new_ensemble(&options, &protocols(), history, 1).unwrap();
     assert!(aside.join("log").exists());
-    assert_eq!(std::fs::metadata(&data).unwrap().ino(), place, "a folder on which a disk is mounted has to stay");
+    assert_eq!(std::fs::metadata(&data).unwrap().ino(), place, "the data folder may be a mount point, and stays");
     let running = alone(&options, None).await;
     let view = running.handle().view();
     assert!(view.state.revision() > revision && view.state.get(TABLE, &80_u32.to_be_bytes()).is_some());
@@ -349,9 +349,9 @@ async fn a_single_member_with_corrupt_memory_saves_no_snapshot_and_reloads_its_s
     let diary_text = diary(&handle).await;
     let (_, repaired) = diary_text.split_once("from a snapshot of entry ").unwrap();
     let read_to: u64 = repaired.split(',').next().unwrap().parse().unwrap();
-    assert!(read_to <= damaged_at, "it goes on from the last good snapshot: {diary_text}");
+    assert!(read_to <= damaged_at, "the repair starts at the last good snapshot: {diary_text}");
     let is_there = |number: u32| handle.view().state.get(TABLE, &number.to_be_bytes()).is_some();
-    assert!((0..=100).all(is_there), "the log behind that snapshot is read from the disk");
+    assert!((0..=100).all(is_there), "the log after that snapshot is read from the disk");
     running.stop().await;
     let running = alone(&options, None).await;
     assert_eq!(running.handle().view().state.hash(), hash, "the corruption never reached the disk");

@@ -44,7 +44,7 @@ fn every_member_begins_with_the_same_rows_in_a_new_history() {
     let mut hashes = Vec::new();
     for id in 1..=3 {
         let founder = options(id, &folder.path().join(format!("m{id}")));
-        // A member that joined the old ensemble is still a founder of the new one.
+        // A member that joined the old ensemble is still an initial voter of the new one.
         let options = Options { join: id > 1, ..founder.clone() };
         // The data folder may be the root of a new file system.
         fs::create_dir_all(options.data.join("lost+found")).unwrap();

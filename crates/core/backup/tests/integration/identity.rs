@@ -42,7 +42,7 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     let handle = first.handle();
     assert_eq!(voter(&handle, 2).await, NodeId(2));
     assert_eq!(voter(&handle, 3).await, NodeId(3));
-    // Make sure that the member has written to its log. An unused folder could be renumbered for the new member.
+    // Make sure that the member has written to its log. An unused folder could take the new member's Raft ID.
     third.handle().barrier().await.unwrap();
     third.stop().await;
     handle.change_members(MembershipChange::Remove { id: NodeId(3) }).await.unwrap().unwrap();
@@ -74,8 +74,8 @@ async fn the_id_of_a_removed_member_is_given_to_an_empty_folder_and_the_old_one_
     }
 }
 
-/// After a recovery, a survivor is a founder until its first entry. This founder stays one, because its peer never
-/// runs.
+/// A member that is still bootstrapping rejects unknown peers, but must not make them shut down. After
+/// `recover-majority`, a member is in that phase until its first entry. Here m3 stays in it, because m1 never runs.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_stops_no_member_of_a_running_ensemble() {
     let folder = tempfile::tempdir().unwrap();
@@ -107,7 +107,7 @@ async fn an_ensemble_begins_at_the_revision_of_its_founders_and_later_members_fo
     let mut running = Vec::new();
     for founder in &founders {
         begin_at(REVISION, founder, &protocols()).unwrap();
-        // As if the process had died before the last step.
+        // Simulate a crash before the last rename, which moves the log into the data folder.
         let log = founder.data.join("log");
         let unfinished = founder.data.join("founding.unfinished");
         std::fs::rename(&log, unfinished.join("log")).unwrap();

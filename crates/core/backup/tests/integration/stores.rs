@@ -168,7 +168,7 @@ async fn a_refused_delete_is_no_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_member_bootstraps_nothing_beside_a_backup_and_its_folder_takes_the_restore() {
+async fn an_existing_backup_blocks_a_bootstrap_and_can_be_restored_to_the_blocked_member() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::default();
     let first = options(&folder.path().join("first"));

@@ -63,7 +63,7 @@ impl MemoryStorage {
         disk.misdirection.is_some() || disk.late.is_some()
     }
 
-    /// These bytes cannot be read, until they are written over.
+    /// Makes reads of these bytes fail until they are overwritten.
     pub fn make_unreadable(&self, name: &str, bytes: Range<usize>) {
         if let Some(inode) = self.locked().named(name) {
             inode.unreadable = Some(bytes);
@@ -139,7 +139,7 @@ impl Disk {
         let misdirection = self.misdirection.take()?;
         let mut rng = Rng::new(misdirection.seed);
         let (offset, bytes) = writes[rng.below(writes.len())];
-        // A run of sectors: often all of the write, else any part of it.
+        // The fault hits the whole write in half of the cases, and otherwise a random range of its sectors.
         let sectors = bytes.len().div_ceil(SECTOR);
         let (first, count) = if rng.percent(50) {
             (0, sectors)
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_write_shows_behind_the_next_one_and_not_at_all_if_the_power_fails_before() {
+    fn a_delayed_write_loss_takes_effect_at_the_next_write_unless_the_power_fails_first() {
         for power in [true, false] {
             let mut folder = folder();
             folder.misdirect_next(MisdirectedWrite { suffix: "a", from: 0, lands: None, late: true, seed: 2 });

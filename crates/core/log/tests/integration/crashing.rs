@@ -40,7 +40,7 @@ struct Oracle {
     log: Option<Log<MemoryStorage>>,
     /// Every record that was acknowledged, or found by a restart.
     known: BTreeMap<Sequence, Vec<u8>>,
-    /// Below this, records may be missing.
+    /// The highest bound of a purge. Records with a lower sequence may be missing.
     purged: Sequence,
     /// A batch whose append failed: a prefix of it may be found.
     in_doubt: Vec<Vec<u8>>,
@@ -81,7 +81,7 @@ impl Oracle {
 
     fn append(&mut self, lengths: &[usize]) -> bool {
         let bodies: Vec<Vec<u8>> = lengths.iter().map(|&length| self.body(length)).collect();
-        // Given in two parts, so that parts are exercised too.
+        // Split each body, to cover records that are appended in several parts.
         let parts: Vec<[&[u8]; 2]> = bodies.iter().map(|body| body.split_at(body.len() / 2).into()).collect();
         let batch: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         let before = self.log.as_ref().unwrap().status().last;
@@ -150,7 +150,7 @@ impl Oracle {
         self.in_doubt.clear();
     }
 
-    /// Does the step with the storage dying in the middle, then starts again, which may be interrupted too.
+    /// Runs `step` until the storage halts, then restarts the log. With `power`, the recovery may crash too.
     fn interrupted(&mut self, step: &Step, operations: u64, crash: u64, power: bool) {
         self.storage.halt_after(operations);
         match step {
@@ -195,7 +195,8 @@ proptest! {
     }
 }
 
-/// Crashes after each storage operation of a roll and of a purge, with many seeds for the surviving writes.
+/// Crashes after each storage operation of a roll (a switch to a new segment) and of a purge, with many seeds for the
+/// surviving writes.
 #[test]
 fn every_step_of_a_roll_and_of_a_purge_may_be_the_last() {
     for operations in 0..16 {
@@ -213,7 +214,7 @@ fn every_step_of_a_roll_and_of_a_purge_may_be_the_last() {
 /// The log acknowledges X. The power fails while A and B are written, and A is torn. After the restart, the same A is
 /// appended again. B was intact on the disk, but must not reappear.
 #[test]
-fn a_record_that_was_cut_does_not_come_back_behind_its_predecessor_written_anew() {
+fn a_truncated_record_does_not_reappear_when_its_predecessor_is_appended_again() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
     let record = |body: &'static [&'static [u8]]| Append { group: GROUP, parts: body };
@@ -229,7 +230,7 @@ fn a_record_that_was_cut_does_not_come_back_behind_its_predecessor_written_anew(
     storage.edit(&storage.names()[0], |bytes| bytes[position + 48] ^= 1);
     let (mut log, records, report) = Log::open(storage.clone(), options()).unwrap();
     assert_eq!((records.len(), report.cut.unwrap().records), (1, 2));
-    // A is written and synced; the process dies before it leaves the mark, which would hide B.
+    // A is written and synced. The process dies before it writes the end mark, which would overwrite B's header.
     storage.halt_after(2);
     assert!(log.append(&[a]).is_err());
 

@@ -168,7 +168,7 @@ fn total_and_transient_read_failures_are_not_corruption() {
     assert!(Log::open(started, options()).unwrap().1 == records);
 }
 
-/// The mark behind the last batch is not synced. Without it, damage to that batch looks like a torn write; damage to
+/// The mark after the last batch is not synced. Without it, damage to that batch looks like a torn write; damage to
 /// any other is found all the same.
 #[test]
 fn without_the_mark_only_the_last_batch_can_be_taken_for_torn() {
@@ -229,7 +229,7 @@ fn exchanged_and_copied_segments_are_found() {
             assert!(matches!(check(&damaged), Err(OpenError::Damaged { offset: 0, .. })));
         }
     }
-    // The same generations of another log, each intact in itself.
+    // Replace a segment with the intact segment of the same name from another log.
     let (other, _) = log_of(9);
     for file in &files[1..] {
         let damaged = storage.fork();

@@ -90,7 +90,7 @@ fn an_inspector_needs_no_lock_and_changes_nothing() {
 }
 
 #[test]
-fn places_that_cannot_be_used_are_refused_by_name() {
+fn the_error_for_an_unusable_folder_names_its_path() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("file");
     fs::write(&file, "a file").unwrap();

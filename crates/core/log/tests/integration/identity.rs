@@ -1,4 +1,5 @@
-//! Tests of a folder's identity: claimed once, recognised ever after, never taken for another's, never half written.
+//! Tests of the identity file. A member *claims* an empty folder by writing that file atomically. The folder then opens
+//! only for that member.
 
 use conclave_log::identity::{Identity, IdentityError, IdentityFound, open_log, read_identity};
 use conclave_log::memory::MemoryStorage;
@@ -78,7 +79,7 @@ fn every_changed_byte_and_every_shortening_is_found() {
             false => assert!(opened.unwrap_err().contains("Restore the file"), "cut to {place}"),
         }
     }
-    // Damage in both parts proves nothing.
+    // If both the text and the checksum are damaged, the owner is unknown and the file is not repaired.
     let mut damaged = storage.fork();
     damaged.edit("identity", |bytes| {
         bytes[40] ^= 1;

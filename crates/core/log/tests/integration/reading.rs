@@ -1,4 +1,4 @@
-//! Tests of segments that are much longer than the piece that is read at a time.
+//! Tests of segments that are much longer than the read buffer, which holds one *piece* of 128 KiB.
 
 use std::ops::ControlFlow;
 
@@ -14,7 +14,7 @@ fn options() -> LogOptions {
     LogOptions { segment_size: 1 << 20, salt: 9, ..LogOptions::default() }
 }
 
-/// Appends each record in a batch with an empty one.
+/// Writes a log with one batch for each length: a record of that length, then an empty record.
 fn written(lengths: &[usize]) -> (MemoryStorage, Log<MemoryStorage>, Vec<(Place, Record)>) {
     let storage = MemoryStorage::new();
     let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();
@@ -76,7 +76,8 @@ fn files_that_are_deleted_or_shortened_do_no_harm_once_they_are_purged() {
     let options = LogOptions { reserve: 1, ..options() };
     let body = vec![7; 600_000];
     let batch = [Append { group: 1, parts: &[&body] }];
-    // The first segment becomes a spare, and the sixth is removed.
+    // The purge keeps the first segment for reuse, and removes the sixth. The third file is the reserve for a full
+    // disk.
     for name in [FIRST, "00000000000000000006.segment", "18446744073709551615.spare"] {
         for is_deleted in [false, true] {
             let storage = MemoryStorage::new();

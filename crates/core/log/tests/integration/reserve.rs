@@ -1,4 +1,5 @@
-//! Tests of a full disk: the log uses its reserve, reports the shortage, and refills the reserve.
+//! Tests of a full disk: the log uses its *reserve* of preallocated segments, reports the shortage of space, and
+//! refills the reserve.
 
 use std::io::ErrorKind;
 

@@ -1,4 +1,6 @@
 //! Tests of normal operation: append, roll, purge and restart, and failures of the storage.
+//!
+//! The head of [`conclave_log`] defines the terms roll, purge, spare, mark and note.
 
 use std::io::ErrorKind;
 
@@ -151,7 +153,7 @@ fn a_batch_longer_than_a_segment_is_written_in_pieces() {
 }
 
 #[test]
-fn the_longest_record_fits_and_a_longer_one_is_refused_by_name() {
+fn the_longest_record_fits_and_the_error_for_a_longer_one_names_the_limit() {
     let storage = MemoryStorage::new();
     let (mut log, ..) = open(&storage);
     let limit = usize::try_from(options().record_max()).unwrap();

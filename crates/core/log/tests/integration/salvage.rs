@@ -1,5 +1,7 @@
 //! Tests of salvage: it finds all intact records, and never claims an end that it did not read. A salvaged log opens
-//! again and its records stay, wherever a crash interrupts the salvaging.
+//! again and its records stay, wherever a crash interrupts the salvage.
+//!
+//! The head of [`conclave_log`] defines the terms salvage, roll, mark and note.
 
 use std::ops::ControlFlow;
 
@@ -19,7 +21,8 @@ fn note(number: u64) -> Vec<u8> {
     [b"note ".as_slice(), &number.to_le_bytes()].concat()
 }
 
-/// A log of three live segments behind a purged one, in batches of two records, each with a note of its number.
+/// Returns a closed log, its records and its last note. Each batch has two records, and a note with its number. The
+/// oldest segment is purged after batch 60.
 fn sample(batches: u64) -> (MemoryStorage, Vec<Record>, Vec<u8>) {
     let storage = MemoryStorage::new();
     let (mut log, ..) = Log::open(storage.clone(), options()).unwrap();

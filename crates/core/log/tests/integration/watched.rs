@@ -9,7 +9,8 @@ use conclave_log::{Append, Log, LogOptions, Sequence, Storage};
 /// The number of records that a purge keeps: a few segments.
 const KEPT: u64 = 12;
 
-/// A read-only view of a log that appends a record after each `every` accesses, and sometimes purges.
+/// Read-only storage that simulates a concurrent writer. Once per `every` accesses, the log appends a record, and
+/// sometimes purges.
 struct Busy {
     folder: MemoryStorage,
     log: Log<MemoryStorage>,

@@ -1,6 +1,6 @@
 //! Effects: the messages, writes and committed entries since the last drain. Other Raft libraries call this `Ready`.
 //!
-//! The driver's whole loop:
+//! The *driver* is the caller of this crate, and does all I/O. Its whole loop is:
 //!
 //! 1. `step` every waiting input, then `drain`.
 //! 2. Hand `write` to the disk. Send each message of `send` once all writes up to its `after` are durable.
@@ -42,7 +42,7 @@ pub struct Effects<P> {
     pub snapshots: Vec<NodeId>,
     /// The newest role, term and leader, if any of them changed.
     pub soft_state: Option<SoftState>,
-    /// Restart the election timer. For the [`Timers`](crate::Timers).
+    /// A restart of the election timer, which [`Timers::observe`](crate::Timers::observe) applies.
     pub timer: Option<TimerReset>,
     /// Events for the diary. They require no action.
     pub events: Vec<RaftEvent>,
@@ -53,11 +53,12 @@ pub struct Effects<P> {
 pub struct Write<P> {
     /// The sequence number of the write.
     pub ticket: Ticket,
-    /// The new ballot.
+    /// The new term and vote.
     pub ballot: Option<Ballot>,
     /// Truncate the entry at this index and all later ones.
     pub cut: Option<Index>,
-    /// The new base. Later entries stay if the log holds the base's entry. Otherwise the whole log is discarded.
+    /// The new *base*: the last compacted entry. Later entries stay if the log holds the base's entry. Otherwise the
+    /// whole log is discarded.
     pub base: Option<SnapshotMeta>,
     /// The entry that `append` follows: the end of the log once `cut` and `base` have taken effect.
     pub previous: LogId,
@@ -84,7 +85,7 @@ pub struct Committed<P> {
     /// The entry's content.
     pub body: Body<P>,
     /// The tag under which this member proposed it, if it did and was not restarted since. A change of voters carries
-    /// its tag on the settled membership that completes it, whichever leader appended that.
+    /// its tag on the final, non-joint membership that completes it, whichever leader appended that.
     pub tag: Option<Tag>,
 }
 

@@ -28,8 +28,8 @@ pub enum Input<P> {
     /// Append this payload as one entry. Answered in [`Effects::proposed`](crate::Effects::proposed) or
     /// [`Effects::refused`](crate::Effects::refused).
     Propose(Tag, P),
-    /// Change to this membership. The reply is that of a proposal. For a change of voters, it comes when the settled
-    /// membership is committed, so removed members may then be switched off.
+    /// Change to this membership. Answered like `Propose`. A change of voters completes when its final, non-joint
+    /// membership is committed. Removed members may then be switched off.
     Reconfigure(Tag, Membership),
     /// A linearizable read barrier. Answered in [`Effects::reads`](crate::Effects::reads).
     ReadIndex(Tag),
@@ -51,8 +51,8 @@ pub enum Input<P> {
     /// failure, a peer gets a snapshot, but entries to apply are requested again. If those stay unreadable, the driver
     /// must stop.
     Fetched(Fetch, Entries<P>),
-    /// The first entries of a span that this member has lost. The span comes from
-    /// [`Spans::next_toward`](crate::Spans::next_toward), on the way to [`Raft::missing`](crate::Raft::missing).
+    /// Append recovered entries that this member's disk had lost. They are a prefix of the span, which comes from
+    /// [`Spans::next_toward`](crate::Spans::next_toward), with the target [`Raft::missing`](crate::Raft::missing).
     /// Ignored unless the log ends directly before the span.
     Repair(Span, Entries<P>),
     /// Install a peer's snapshot, which the driver has verified and made durable. Ignored unless it ends after

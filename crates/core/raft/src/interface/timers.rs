@@ -9,7 +9,8 @@
 //! - After a split vote it fires within `quick_max`, and that limit doubles with each further split. One candidate wins
 //!   only if the delays differ by more than the network latency, which is unknown.
 //! - A leader's election timer fires every `election_min`, for CheckQuorum.
-//! - The silence timer fires `election_min` after the leader's last message, and ends leader stickiness.
+//! - The silence timer fires `election_min` after the leader's last message, and ends *leader stickiness*: the refusal
+//!   to vote while a leader may be alive.
 //! - A leader's heartbeat timer fires every `heartbeat`.
 //!
 //! A paused process must not suspect the leader. If an election or silence timer is polled more than `heartbeat` late,
@@ -31,7 +32,8 @@ pub struct TimerSettings {
     pub election_min: u64,
     /// The longest election timeout.
     pub election_max: u64,
-    /// The longest delay of a fast failover, and of the retry after a first split vote. The shortest is 0.
+    /// The longest delay before a campaign, after a lost connection to the leader or a first split vote. The shortest
+    /// is 0.
     pub quick_max: u64,
 }
 

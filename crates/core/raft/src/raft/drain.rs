@@ -1,4 +1,4 @@
-//! The output of the core. Messages and writes are built only when the driver drains, which batches them.
+//! The output of the core. Messages and writes are built only in [`Raft::drain`], which batches them.
 //!
 //! After any number of steps, the disk gets one write, and each peer gets as few appends as possible. A follower
 //! acknowledges once, and all new reads share one ReadIndex round.

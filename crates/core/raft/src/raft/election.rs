@@ -316,7 +316,7 @@ fn refusal_of_candidate<P: Payload>(storage: &Storage<P>, own: NodeId, candidate
 /// Whether this member is no longer a voter, and the candidate's log ends in the joint membership that removes it.
 ///
 /// This member may then vote for a log that is behind its own:
-/// - Its log has the settled membership, so the joint one is committed. The candidate has all entries up to that one.
+/// - Its log has the final membership, so the joint one is committed. The candidate has all entries up to that one.
 /// - Every later commit needed a majority of the new voters. The candidate needs one too, and they make no exception.
 /// - This member still votes once per term, so two majorities of one term still intersect.
 fn is_outgoing_for<P: Payload>(storage: &Storage<P>, own: NodeId, candidate_last: LogId) -> bool {

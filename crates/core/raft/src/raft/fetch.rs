@@ -1,11 +1,12 @@
-//! Eviction of entries from memory, and *fetches*: requests to the driver to read them back from the disk.
+//! Eviction of entries from memory, and *fetches*: requests to the driver to read them back from the disk. The *driver*
+//! is the caller of this crate, and does all I/O. The *weight* of an entry is its approximate size in bytes.
 //!
 //! Elections, log comparison and the commit rule need only terms and memberships, which stay in memory. So no decision
 //! waits for a read. Invariants:
 //! - **An entry is evicted only when it is durable on this member.** A leader evicts only applied entries.
 //! - **A fetched entry is used only if the log holds its `index@term` at that moment.** That ID always names the same
 //!   content. So a read may race with a truncation, a compaction or a leader change: its result is correct or dropped.
-//! - Each reader has at most one pending read.
+//! - Each [`Reader`], such as the state machine or one peer, has at most one pending read.
 
 use crate::interface::effects::{Fetch, Reader};
 use crate::raft::Raft;
@@ -23,9 +24,12 @@ impl<P: Payload> Raft<P> {
         self.storage.log().weight() + self.fetches.weight()
     }
 
-    /// The index for [`Input::Forget`](crate::Input::Forget) that leaves `kept` bytes in memory. Up to `lagging` bytes
-    /// stay if the state or a streaming peer still needs them, and does not read from the disk already. `None` if no
-    /// entry can be evicted, or the log in memory exceeds `kept` by at most an eighth.
+    /// The last index to evict with [`Input::Forget`](crate::Input::Forget), so that `kept` bytes stay in memory.
+    ///
+    /// The limit is `lagging` bytes instead for entries that are still to be applied, or to be pipelined to a peer. A
+    /// reader that already needs evicted entries does not get that limit.
+    ///
+    /// Returns `None` if no entry can be evicted, or the entries in memory exceed `kept` by at most an eighth.
     #[must_use]
     pub fn evictable(&self, kept: usize, lagging: usize) -> Option<Index> {
         let held_from = self.held_from();
@@ -51,7 +55,8 @@ impl<P: Payload> Raft<P> {
         (self.storage.applied().0 + 1..).map(Index).zip(fetched.chain(held))
     }
 
-    /// The read for the entries after `index`. `None` if the next entry is in memory, or not in the log.
+    /// Builds a request to read up to `weight` bytes of evicted entries after `index`. `None` if the next entry is in
+    /// memory, or not in the log.
     #[must_use]
     pub fn fetch_after(&self, reader: Reader, index: Index, weight: usize) -> Option<Fetch> {
         let end = self.storage.log().end_of_evicted_term(index.next())?;
@@ -97,7 +102,7 @@ impl<P: Payload> Raft<P> {
         self.fetches.end(self.storage.applied())
     }
 
-    /// Asks for the evicted entries that the state and the peers need next.
+    /// Asks for the evicted entries that the state machine and the peers need next.
     pub(super) fn queue_fetches(&mut self) {
         self.fetches.release(self.storage.applied());
         let config = &self.config;
@@ -113,7 +118,7 @@ impl<P: Payload> Raft<P> {
                 && *next <= held_from
                 && inflight.has_room(config.window_weight, config.window_messages)
             {
-                // Half of the window is in flight while the other half is read.
+                // Half of the flow control window is in flight while the other half is read.
                 let weight = (config.window_weight - inflight.weight()).min(config.window_weight / 2);
                 wanted.extend(self.fetch_after(Reader::Peer(id), next.previous(), weight));
             }
@@ -126,7 +131,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Uses the result of a read. If the result is stale, the next drain requests a new read as needed.
+    /// Uses the result of a read. If the result is stale, the next [`Raft::drain`] requests a new read as needed.
     pub(super) fn fetched(&mut self, fetch: &Fetch, entries: &Entries<P>) {
         if !self.fetches.finish(fetch.reader) || !self.is_current(fetch) {
             return;
@@ -146,7 +151,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Sends the fetched entries after `before`, while they are next for the peer and its window has room.
+    /// Sends the fetched entries after `before`, if the peer needs exactly those next. Stops when the peer's flow
+    /// control window is full.
     fn send_fetched(&mut self, to: NodeId, mut before: Index, mut rest: Entries<P>) {
         while !rest.is_empty()
             && let RoleState::Leader(leader) = &mut self.role_state

@@ -67,7 +67,7 @@ impl<P: Payload> Raft<P> {
         let end = Index(previous.index.0 + entries.len() as u64);
         let spliced = self.storage.splice(previous, entries);
         match spliced.cut {
-            // The current membership precedes the truncated entries, so it is an earlier one.
+            // The truncation removed a membership entry and no new one replaced it, so an earlier one applies again.
             Some(cut) if spliced.membership_changed && self.storage.log().membership_index() < cut => {
                 self.membership_reverted();
             }
@@ -104,7 +104,7 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Starts a fast failover if `peer` is the leader. A leader pauses replication to `peer`.
+    /// Schedules a campaign after a short delay if `peer` is the leader. A leader pauses replication to `peer`.
     pub(super) fn connection_lost(&mut self, peer: NodeId) {
         match &mut self.role_state {
             RoleState::Follower(follower) if follower.leader == Some(peer) => {

@@ -55,7 +55,8 @@ impl<P: Payload> Raft<P> {
             && leader.peers.get(&id).is_some_and(Progress::is_in_contact)
     }
 
-    /// The best reachable voter, ranked by fitness, recent contact, being caught up, priority and match index.
+    /// The best reachable voter, with those marked unfit last. The further criteria are, in order: recent contact,
+    /// being caught up, priority and match index.
     pub(super) fn best_successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else {
             return None;

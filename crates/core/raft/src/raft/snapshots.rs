@@ -1,8 +1,8 @@
 //! Log compaction and InstallSnapshot (thesis chapter 5).
 //!
 //! The log cannot grow for ever. Once a durable snapshot covers applied entries, the member discards them. It keeps the
-//! ID of the last one and the membership at that entry. A follower that needs discarded entries gets a snapshot
-//! instead.
+//! ID of the last one, called the *base*, and the membership at that entry. A follower that needs discarded entries
+//! gets a snapshot instead.
 //!
 //! A snapshot holds only committed entries. If the follower's log contains the snapshot's last entry, the entries after
 //! it stay. Otherwise the whole log is discarded (§5.1). For example, with a snapshot that ends at 5@2:
@@ -36,7 +36,7 @@ impl<P: Payload> Raft<P> {
         }
         let membership_before = self.storage.log().membership().clone();
         if self.storage.log().holds(last) {
-            // A leader must release the weight of these entries while they are still in the log.
+            // Commit first: a leader subtracts these entries from its uncommitted bytes, so they must still be there.
             self.commit_to(last.index);
         }
         self.storage.install(meta);

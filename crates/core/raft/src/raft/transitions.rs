@@ -76,7 +76,7 @@ impl<P: Payload> Raft<P> {
             self.storage.set_ballot(Ballot::unvoted(term));
         }
         let was_leader = matches!(self.role_state, RoleState::Leader(_));
-        // A later term without a known leader does not renew leader stickiness.
+        // A member that was free to vote stays free, unless it learns of a leader. A later term alone is not enough.
         let silent = leader.is_none()
             && match &self.role_state {
                 RoleState::Follower(follower) => !follower.protects_leader(),

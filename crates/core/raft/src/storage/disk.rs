@@ -15,7 +15,7 @@ use crate::types::spans::Spans;
 /// The durable part of a member.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Recovered<P> {
-    /// The newest ballot.
+    /// The newest term and vote.
     pub ballot: Ballot,
     /// The last compacted entry, and the membership at that entry.
     pub base: SnapshotMeta,
@@ -35,7 +35,8 @@ pub struct Recovered<P> {
     pub set_aside: Spans,
     /// The newest membership in those files, if it is committed. Recovery sets it, for the driver.
     pub set_aside_membership: Option<Membership>,
-    /// An entry that was committed in its own term, or `0@0`. Recovery sets it, for the driver.
+    /// An entry that was committed while its own term was current, or `0@0` if none is known. Recovery sets it, for the
+    /// driver.
     pub committed: LogId,
     /// The first committed entry of each of the last terms, as far as they were saved. Recovery sets it, for the
     /// driver.
@@ -106,7 +107,7 @@ impl<P: Payload> Recovered<P> {
         LogId::new(self.entries.last().map_or(start.term, |entry| entry.term), index)
     }
 
-    /// Evicts the oldest entries, as long as the others weigh `kept` or more.
+    /// Evicts the oldest entries, as long as at least `kept` bytes stay in memory.
     pub fn evict(&mut self, kept: usize) {
         let mut left: usize = self.entries.iter().map(Entry::weight).sum();
         let evicted = self.entries.iter().take_while(|entry| {
@@ -153,7 +154,7 @@ impl<P: Payload> Recovered<P> {
             self.ballot = ballot;
         }
         if write.cut.is_some() || write.base.is_some() {
-            // The log ends at `previous`. That is the new base if nothing stays.
+            // Before the append, the log must end at `write.previous`. If no entry remains, that is the new base.
             let base = write.base.as_ref().unwrap_or(&self.base).last.index;
             let last = write.previous.index;
             self.entries.truncate(self.count_to(last));

@@ -1,7 +1,8 @@
 //! Durability tracking: the durable prefix of the log, and the pending writes.
 //!
-//! The driver acknowledges writes by ticket, because an index is ambiguous. For example, a new leader may replace 5@1
-//! with 5@2 while 5@1 is still being written. The end of that write must not make 5@2 count as durable.
+//! The driver acknowledges each write by its sequence number, the *ticket*, because a log index is ambiguous. For
+//! example, a new leader may replace 5@1 with 5@2 while 5@1 is still being written. The end of that write must not make
+//! 5@2 count as durable.
 //!
 //! So each pending write records how much of the *current* log it makes durable, and a truncation lowers that index for
 //! all of them.
@@ -104,7 +105,7 @@ impl Durable {
         stalled
     }
 
-    /// Counts tickets from `done`, the newest write that is done.
+    /// Subtracts `done`, the newest finished write, from all tickets, so that equivalent states compare equal.
     #[cfg(any(test, feature = "testing"))]
     pub(super) fn renumber(&mut self, done: Ticket) {
         let since = |ticket: Ticket| Ticket(ticket.0.saturating_sub(done.0));

@@ -2,7 +2,7 @@
 
 use crate::types::basic::{Index, LogId};
 
-/// The evicted entries of a log. They follow its base without a gap.
+/// The evicted entries of a log. They follow its *base*, the last compacted entry, without a gap.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Evicted {
     /// The last evicted entry of each term, ascending.

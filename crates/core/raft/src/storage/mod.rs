@@ -1,4 +1,4 @@
-//! The ballot, the log and their durability. All changes go through [`state::Storage`].
+//! The term and vote, the log, and their durability. All changes go through [`state::Storage`].
 //!
 //! This folder does not depend on roles or peers.
 

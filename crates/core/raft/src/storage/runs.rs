@@ -37,7 +37,7 @@ impl<P> Runs<P> {
         Self { closed: VecDeque::new(), open: Vec::new(), open_first: base.next() }
     }
 
-    /// The index of the last entry, or of the base.
+    /// The index of the last entry, or the index before the start of an empty list.
     pub(crate) fn last(&self) -> Index {
         Index(self.open_first.0 + self.open.len() as u64 - 1)
     }

@@ -215,7 +215,7 @@ impl<P: Payload> Storage<P> {
         self.durable.poll_stall()
     }
 
-    /// Counts tickets from `done`, the newest finished write.
+    /// Subtracts `done`, the newest finished write, from all tickets, so that equivalent states compare equal.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn renumber(&mut self, done: Ticket) {
         self.durable.renumber(done);

@@ -62,7 +62,7 @@ impl<P: Payload> Disk<P> {
         self.pending.clear();
     }
 
-    /// Counts tickets from the newest write that is done.
+    /// Subtracts `done`, the newest finished write, from all tickets, so that equivalent states compare equal.
     pub(super) fn renumber(&mut self, done: Ticket) {
         for write in &mut self.pending {
             write.ticket.0 -= done.0;

@@ -80,7 +80,7 @@ impl<P: Payload> Ledger<P> {
         self.overwritten.len()
     }
 
-    /// How many settled changes of membership are committed.
+    /// The number of committed memberships that are not joint.
     #[must_use]
     pub fn reconfigurations(&self) -> usize {
         self.committed.values().filter(|fact| matches!(&fact.body, Body::Membership(m) if !m.is_joint())).count()
@@ -128,7 +128,7 @@ impl<P: Payload> Ledger<P> {
             assert!(same, "{property}: {id} applies {fact:?} at {entry_index}, where {known:?} was applied before");
             known.known_in = known.known_in.min(fact.known_in);
             if let Some(tag) = committed.tag {
-                // A change of voters is acknowledged at its settled entry, after the index that was first reported.
+                // A change of voters is acknowledged at its final membership, which follows the proposed joint one.
                 self.proposed.insert(tag, LogId::new(committed.term, entry_index));
                 let first = self.acknowledged.insert(tag);
                 assert!(first, "{}: {tag:?} is acknowledged twice", SafetyProperty::StateMachineSafety);

@@ -63,7 +63,7 @@ pub struct Member<P> {
     pub disk: Disk<P>,
     /// Messages that wait for the disk.
     pub held: VecDeque<Outgoing<P>>,
-    /// Pending reads, each with the entries that the disk held when it began.
+    /// Pending reads of evicted entries, each with the entries that the disk held when it began.
     pub fetches: Vec<(Fetch, Entries<P>)>,
     /// The newest durable snapshot of its state.
     pub snapshot: Option<SnapshotMeta>,
@@ -360,8 +360,8 @@ impl<P: Payload> Cluster<P> {
         assert!(is_held, "{property}: {id} is on the disks of {holders:?} only");
     }
 
-    /// Asserts that the last acknowledged entry is still durable on a majority of the new voters of some membership on
-    /// those disks.
+    /// Asserts that the last acknowledged entry is still durable on a majority. Any membership at or after the entry
+    /// counts, on any disk that holds the entry. Of a joint membership, only the new voters count.
     fn check_acknowledged(&self) {
         let Some(id) = self.ledger.last_acknowledged() else {
             return;

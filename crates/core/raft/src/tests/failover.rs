@@ -36,7 +36,8 @@ struct Latency {
 struct Skew {
     /// Nanoseconds by which the first follower notices the crash later than the others.
     first_notices_late: u64,
-    /// The position of the only follower that received the leader's last entry. `None` if the logs are equal.
+    /// The only follower that received the leader's last entry, counted from 0 in the order of IDs. `None` if the logs
+    /// are equal.
     has_the_last_entry: Option<usize>,
 }
 
@@ -106,7 +107,7 @@ impl Simulation {
         self.cluster.running().find(|(_, raft)| raft.role() == Role::Leader).map(|(id, _)| id)
     }
 
-    /// Nanoseconds without a leader after the leader's crash.
+    /// Waits for a leader and crashes it. Returns the nanoseconds until the next leader is elected.
     fn failover(&mut self, skew: Skew) -> u64 {
         while self.leader().is_none() || self.now < 2 * SECOND {
             self.advance();
@@ -133,7 +134,7 @@ impl Simulation {
     }
 }
 
-/// The median and the longest time without a leader, in milliseconds.
+/// The median and the longest time without a leader, in milliseconds, over all seeds.
 fn failovers(voters: u64, latency: Latency, skew: Skew) -> (u64, u64) {
     let mut took: Vec<u64> = (0..SEEDS).map(|seed| Simulation::new(voters, latency, seed).failover(skew)).collect();
     took.sort_unstable();

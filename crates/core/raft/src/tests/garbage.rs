@@ -88,7 +88,7 @@ fn inputs() -> impl Strategy<Value = Input<u8>> {
     ]
 }
 
-/// A leader, a follower, or a member that just started, of a settled ensemble with a short log.
+/// One of three voters. `which` selects a newly started member (0), or a leader (1) or follower (2) with a short log.
 fn some_member(which: u64) -> Raft<u8> {
     let mut cluster = Cluster::of_voters(3);
     if which > 0 {

@@ -1,4 +1,4 @@
-//! Tests of whole ensembles: golden scripts, and a walker that picks at random.
+//! Tests of whole ensembles: golden scripts, random faults, fuzzed messages, failover times and removed voters.
 
 mod failover;
 mod garbage;

@@ -12,7 +12,7 @@ use crate::volatile::roles::RoleState;
 
 const FIRST: NodeId = NodeId(1);
 
-/// The answers to a pre-vote by member. `None` is yes.
+/// Each member's response to a pre-vote. `None` grants it.
 type Answers = BTreeMap<u64, Option<VoteRefusal>>;
 
 /// Finishes all writes, and delivers all messages that are not lost.
@@ -32,7 +32,7 @@ fn settle(cluster: &mut Cluster<u8>, mut is_lost: impl FnMut(&Cluster<u8>, &Enve
     }
 }
 
-/// No member hears a leader, and the timer of `candidate` runs out.
+/// Lets the leader time out on all members, and makes `candidate` campaign. Returns the responses to its pre-vote.
 fn campaign(cluster: &mut Cluster<u8>, candidate: u64) -> Answers {
     for id in cluster.members.keys().copied().collect::<Vec<_>>() {
         cluster.input(id, Input::LeaderSilent);

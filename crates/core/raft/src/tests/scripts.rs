@@ -51,13 +51,14 @@ enum Verb {
     Fit { peer: u64, by: Vec<u64> },
     /// Runs an election that this member wins. `elect 1`
     Elect(u64),
-    /// Payloads are proposed, drained together. `propose 1 x y`
+    /// Proposes these payloads on one member, and then drains it once. `propose 1 x y`
     Propose { at: u64, payloads: Vec<String> },
     /// A member gets this number of reads before one drain. `read 1 2`
     Read { at: u64, count: Option<u64> },
     /// Requests a leadership transfer. `transfer 1 2`
     Transfer { at: u64, to: Option<u64> },
-    /// Requests a membership change. `members 1 voters="1,2,3" learners="4!" prefer=2`
+    /// Requests a membership change. `!` marks a learner for automatic promotion, and `prefer` gives a member a higher
+    /// priority. `members 1 voters="1,2,3" learners="4!" prefer=2`
     Members {
         at: u64,
         #[arg(key)]
@@ -67,7 +68,7 @@ enum Verb {
         #[arg(key)]
         prefer: Option<u64>,
     },
-    /// Messages now on the wire arrive before the receiver is drained. `deliver_together 2`
+    /// Delivers all messages in flight to this member, and then drains it once. `deliver_together 2`
     DeliverTogether(u64),
     /// Messages now on the wire arrive. `deliver from=1 to=2 count=1`
     Deliver {
@@ -102,7 +103,7 @@ enum Verb {
         #[arg(key)]
         count: Option<usize>,
     },
-    /// Messages, writes and snapshots go on until there are none. `settle`
+    /// Delivers messages and snapshots, and finishes writes, until the cluster is idle. `settle`
     Settle,
     /// Cuts the links between the first member and the others. `cut 1 2 3`
     Cut { one: u64, others: Vec<u64> },
@@ -434,7 +435,7 @@ impl goldenscript::Runner for Script {
 }
 
 #[test]
-fn every_script_shows_what_it_is_named_after() {
+fn every_script_produces_its_recorded_output() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let mut paths: Vec<_> = std::fs::read_dir(&folder)
         .expect("the scripts are there")

@@ -45,7 +45,7 @@ enum Kind {
     OnlyStep,
 }
 
-/// Every kind with its usual weight, and whether a walk can do without it.
+/// Each kind of event with its relative frequency, and whether a walk may disable it.
 const KINDS: [(Kind, usize, bool); 25] = [
     (Kind::Deliver, 400, false),
     (Kind::Reorder, 60, true),
@@ -78,10 +78,10 @@ struct Walker {
     random: Random,
     cluster: Cluster<String>,
     weights: Vec<(Kind, usize)>,
-    /// Links that lose everything, by direction.
+    /// The links that drop all messages, as pairs of sender and receiver.
     broken: Vec<(NodeId, NodeId)>,
     tags: u64,
-    /// Members up to this number exist from the start.
+    /// The number of initial voters. Two more members start outside the membership.
     founders: u64,
     /// Counts of outcomes, which show that the walks reach interesting states.
     coverage: BTreeMap<&'static str, usize>,

@@ -66,7 +66,7 @@ impl Membership {
         !self.outgoing.is_empty()
     }
 
-    /// Whether `id` has a vote in the old or the new half.
+    /// Whether `id` is among the old or the new voters.
     #[must_use]
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)

@@ -24,7 +24,7 @@ pub struct Envelope<P> {
 /// A message between two members.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Message<P> {
-    /// Asks whether the receiver would vote for the sender in the next term. It changes no ballot.
+    /// Asks whether the receiver would vote for the sender in the next term. It changes no term and no vote.
     PreVote {
         /// The candidate's last entry.
         last: LogId,
@@ -40,7 +40,7 @@ pub enum Message<P> {
     RequestVote {
         /// The candidate's last entry.
         last: LogId,
-        /// Whether the old leader requested this election, which overrides leader stickiness.
+        /// Whether the old leader requested this election, so that voters may agree despite a live leader.
         transfer: bool,
     },
     /// The response to `RequestVote`. A granted vote is sent only when it is durable.
@@ -75,7 +75,8 @@ pub enum Message<P> {
     Heartbeat {
         /// The leader's last committed entry. A follower that has this entry may commit up to it.
         commit: LogId,
-        /// The newest round of reads; see [`HeartbeatResponse`](Message::HeartbeatResponse).
+        /// The number of the newest ReadIndex round. The follower echoes it in
+        /// [`HeartbeatResponse`](Message::HeartbeatResponse).
         round: u64,
     },
     /// Confirms that the sender still followed the leader when the heartbeat arrived.

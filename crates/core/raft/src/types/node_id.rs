@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-/// A member of an ensemble. Never reused: a member that lost its disk comes back under a new number.
+/// The Raft ID of a member. It is never reused: a member that lost its disk rejoins with a new one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct NodeId(pub u64);
 

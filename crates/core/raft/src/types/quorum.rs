@@ -26,7 +26,8 @@ pub(crate) fn majority(count: usize) -> usize {
 /// The largest number of voters that needs no heap allocation.
 const FEW: usize = 16;
 
-/// The highest value that a majority has reached, in both halves if joint; the default if none.
+/// The highest value that a majority has reached, or the default value without voters. A joint membership needs both
+/// majorities.
 pub(crate) fn agreed<V: Ord + Copy + Default>(membership: &Membership, value: impl Fn(NodeId) -> V) -> V {
     let of = |voters: &BTreeSet<NodeId>| {
         let values = voters.iter().map(|&id| value(id));

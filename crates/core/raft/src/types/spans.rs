@@ -92,9 +92,9 @@ impl Spans {
         (first.last.term == term && first.previous.term < term).then_some(first.previous)
     }
 
-    /// The next entries of one term on the way from `end` to `target`, whether or not they are in this set.
+    /// The span that directly follows `end` in the log that ends at `target`. This set need not contain its entries.
     ///
-    /// `None` if `end` is not before `target` in its log, or the beginning of a term between them is unknown.
+    /// `None` if that log has no entry `end` before `target`, or the beginning of a term between them is unknown.
     #[must_use]
     pub fn next_toward(&self, end: LogId, target: LogId) -> Option<Span> {
         let mut last = target;

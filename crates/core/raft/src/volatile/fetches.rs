@@ -1,4 +1,4 @@
-//! The pending reads of evicted entries, and the results that wait to be applied.
+//! The pending disk reads of entries that were evicted from memory, and the results that wait to be applied.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -56,7 +56,8 @@ pub(crate) enum ProgressState {
         /// Whether probing is paused until the peer responds or reconnects.
         waiting: bool,
         /// Whether this is a retry after a possible message loss. A retry carries no entries, in case their size was
-        /// the problem. It also comes before any snapshot, because only an acknowledgement may have been lost.
+        /// the problem. The leader also retries before it sends a snapshot, because the peer may have the entries
+        /// already.
         again: bool,
     },
     /// The leader pipelines entries.
@@ -162,7 +163,7 @@ impl Progress {
         };
         if is_current {
             // A peer that rejects an acknowledged index has lost entries, and lowering `matched` is always safe.
-            // `agree` is never below the leader's base, so it may equal the rejected index.
+            // `agree` is never below the leader's last compacted index, so it may equal the rejected index.
             let held = agree.min(previous.previous());
             self.matched = if previous <= self.matched { self.matched.min(held) } else { self.matched };
             let next = agree.next().min(previous).max(self.matched.next());

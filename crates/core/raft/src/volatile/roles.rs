@@ -27,8 +27,8 @@ pub(crate) struct Follower {
     pub(crate) leader: Option<NodeId>,
     /// Whether no leader's message arrived for the minimum election timeout.
     pub(crate) silent: bool,
-    /// The leader whose connection broke, until any leader's message arrives. It allows a fast failover only while
-    /// `leader` is set. Otherwise it only explains the next election in the diary.
+    /// The leader whose connection broke, until any leader's message arrives. While `leader` is set, this lets the
+    /// member vote without waiting for a timeout. Otherwise it only explains the next election in the diary.
     pub(crate) lost: Option<NodeId>,
     /// The candidate that got this member's vote, until a leader is known.
     pub(crate) voted_for: Option<NodeId>,
@@ -92,7 +92,7 @@ impl RoleState {
         }
     }
 
-    /// Whether leader stickiness makes this member refuse `candidate`.
+    /// Whether this member refuses `candidate` because a leader may be alive (leader stickiness).
     pub(crate) fn protects_leader_from(&self, candidate: NodeId) -> bool {
         match self {
             Self::Follower(follower) => {

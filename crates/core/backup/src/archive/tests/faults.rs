@@ -13,7 +13,7 @@ use crate::BackupOptions;
 use member::{Archived, Random};
 use node::View;
 
-/// The number of steps in one random walk.
+/// The number of steps in one *walk*: a seeded random sequence of commits, flushes and faults.
 const STEPS: u64 = 400;
 const WALKS: u64 = 150;
 /// The retention, in the walks that expire objects.
@@ -26,7 +26,7 @@ struct Simulation {
     /// Reopened after every failure, as in the worker.
     store: Option<FolderStore<MemoryStorage>>,
     writer: ArchiveWriter,
-    /// A full copy that is under way.
+    /// A full copy (a snapshot) whose upload is pending.
     copy: Option<FullCopy>,
     keep: Duration,
     state: State,
@@ -228,7 +228,7 @@ impl Simulation {
                 );
                 assert_eq!(found.state.hash(), self.state_after[&found.last.1].2, "entry {}", found.last.1);
             }
-            // Entries that wait for their full copy show that later changes are lost.
+            // The archive has entries after a gap, but their full copy was never stored. The restore reports the gap.
             Err(RestoreError::Hole { before, behind: None, .. }) => {
                 assert!(
                     Some(before.index) >= newest,

@@ -93,7 +93,7 @@ fn another_cluster_below_the_folder_of_a_member_is_not_taken_for_its_own() {
 }
 
 #[test]
-fn a_replaced_member_goes_on_in_the_folder_of_its_name() {
+fn a_replacement_member_continues_the_archive_of_its_predecessor() {
     let log = entries(20);
     // The new member's log starts at entry 1, before the end of the archive, or after that end.
     for (first, snapshots) in [(1, 1), (8, 1), (15, 2)] {
@@ -245,7 +245,7 @@ fn a_full_copy_by_a_clock_that_was_set_back_expires_no_recent_one() {
 }
 
 #[test]
-fn full_copies_go_on_after_one_by_a_clock_that_was_ahead() {
+fn a_full_copy_with_a_future_time_does_not_block_later_copies() {
     let log = entries(3);
     let mut store = Memory::default();
     let mut writer = writer(Duration::ZERO);

@@ -41,7 +41,7 @@ impl Protocol for Notes {
 struct Memory(BTreeMap<String, Vec<u8>>);
 
 impl Memory {
-    /// A place with these objects, as they are now.
+    /// A read-only archive location with a copy of the current objects.
     fn place(&self) -> Place {
         let objects = Arc::new(self.0.clone());
         Place::new("memory", move |folder| {
@@ -53,7 +53,7 @@ impl Memory {
     }
 }
 
-/// The objects with one prefix.
+/// A read-only store of the objects whose names have one prefix.
 struct Reading(Arc<BTreeMap<String, Vec<u8>>>, String);
 
 impl ObjectStore for Reading {
@@ -204,10 +204,10 @@ fn a_truncated_compressed_or_replaced_last_object_is_refused() {
 }
 
 #[test]
-fn the_newest_moment_is_that_of_the_cluster_that_changed_last() {
+fn a_restore_of_the_newest_state_picks_the_cluster_that_changed_last() {
     const RESTORED: u64 = 7;
     let (mut store, states) = history();
-    // The restored cluster starts with a state that is older than its origin's newest snapshots.
+    // The restored cluster starts with a state that is older than the newest snapshots of the original cluster.
     let mut state = states[10].clone();
     let revision = state.revision();
     let time_milliseconds = state.time_milliseconds();

@@ -28,7 +28,7 @@ fn events(timers: &mut Timers, until: u64) -> Vec<(u64, TimerEvent)> {
 }
 
 #[test]
-fn a_follower_that_hears_nothing_is_silent_first_and_campaigns_later() {
+fn the_silence_timer_fires_before_the_election_timer() {
     for seed in 0..200 {
         let mut timers = Timers::new(TimerSettings::default(), seed, 0);
         let events = events(&mut timers, ms(600));

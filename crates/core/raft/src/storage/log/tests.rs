@@ -23,7 +23,7 @@ enum Change {
     Cover,
     /// Install a snapshot from within this log, or from another history at this distance after the base.
     Rebase { ahead: u64, known: bool },
-    /// Hand out a write.
+    /// Take the pending changes as a write, and apply it to the disk.
     Drain,
 }
 

@@ -81,7 +81,7 @@ proptest! {
 }
 
 #[test]
-fn a_closed_run_is_lent_and_not_copied() {
+fn a_closed_run_is_shared_and_not_copied() {
     let mut runs: Runs<u8> = Runs::after_base(Index(0));
     (0..5).for_each(|number| runs.push(entry(number)));
     runs.seal();

@@ -17,7 +17,7 @@ fn majorities(voters: &BTreeSet<NodeId>) -> Vec<BTreeSet<NodeId>> {
         .collect()
 }
 
-/// Every set that can decide: a majority, or a union of majorities of both halves.
+/// Every set that can decide: a majority, or a union of majorities of the old and the new voters.
 fn quorums(membership: &Membership) -> Vec<BTreeSet<NodeId>> {
     let incoming = majorities(&membership.voters);
     if !membership.is_joint() {
@@ -70,7 +70,7 @@ proptest! {
     }
 
     #[test]
-    fn two_majorities_of_one_step_of_a_change_always_meet(
+    fn majorities_of_consecutive_memberships_always_intersect(
         before in voters(), after in voters(), one in per_member(any::<bool>()), other in per_member(any::<bool>()),
     ) {
         prop_assume!(!before.is_empty() && !after.is_empty());

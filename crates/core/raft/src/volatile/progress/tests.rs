@@ -27,7 +27,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         (1..6u64).prop_map(Step::Send),
         (0..=LAST).prop_map(Step::Appended),
-        // The possible match is never below the leader's base, so it need not be below the rejected index.
+        // `agree`, the highest possible match, equals the rejected index if the leader has compacted up to there.
         (1..=LAST, 0..=LAST).prop_map(|(previous, agree)| Step::Rejected { previous, agree: agree.min(previous) }),
         Just(Step::Resume),
         Just(Step::Interrupt),
@@ -91,7 +91,7 @@ proptest! {
 
 #[test]
 fn a_rejected_match_index_is_not_probed_again() {
-    // The rejected index is the leader's base, so the leader cannot name an earlier match.
+    // The rejected index is the leader's last compacted one, so the leader cannot name an earlier match.
     let acknowledged = Index(15);
     let agree = Index(15);
     let mut peer = Progress::new(Index(LAST));
