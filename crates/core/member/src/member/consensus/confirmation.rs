@@ -1,5 +1,7 @@
-//! Leadership confirmation: the time at which a majority last confirmed this leader. Brokers are answered as by a leader only for a
-//! while after that, so a leader that is cut off or stands still does not keep them. Nothing that is written depends on it.
+//! Leadership confirmation: the time at which a majority last responded to this leader.
+//!
+//! Front ends act as the leader towards brokers only for a limited time after a confirmation. So a partitioned or
+//! paused leader releases its brokers. The safety of writes does not depend on this time.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +12,14 @@ use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
 use crate::{Batch, Now};
 
-/// Rounds in which a leader collects the answers of a majority.
+/// Rounds of confirmation. A round ends, and the next one begins, when a majority has responded.
 #[derive(Default)]
 pub(super) struct Confirmation {
-    /// When the last round began that a majority answered, in nanoseconds.
+    /// The start of the last completed round, in nanoseconds.
     confirmed: u64,
+    /// The start of the current round, in nanoseconds.
     began: u64,
+    /// The peers that have responded in the current round.
     answered: BTreeSet<NodeId>,
 }
 
@@ -25,7 +29,8 @@ impl Confirmation {
         Confirmation { confirmed: now.nanoseconds, began: now.nanoseconds, answered: BTreeSet::new() }
     }
 
-    /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
+    /// The time until which this member may act as leader towards other processes, in nanoseconds. 0 if it does not
+    /// lead.
     pub(super) fn confirmed_until(
         &self,
         environment: &Environment,
@@ -44,7 +49,7 @@ impl Confirmation {
         self.confirmed.saturating_add(pacing.election_max).saturating_add(allowance)
     }
 
-    /// A message of consensus came.
+    /// Counts a Raft message for the current round, if it is a follower's response in this leader's term.
     pub(super) fn check_confirmation(
         &mut self,
         environment: &Environment,
@@ -70,7 +75,7 @@ impl Confirmation {
     }
 }
 
-/// Whether these members and this one are a majority, of the old voters too.
+/// Whether `others` and this member are a majority. A joint membership needs a majority of both voter sets.
 fn is_majority_with(environment: &Environment, raft: &Raft<Batch>, others: &BTreeSet<NodeId>) -> bool {
     is_majority(raft.membership(), |id| id == environment.options.id || others.contains(&id))
 }

@@ -1,10 +1,11 @@
-//! Detection of a leader that lacks committed entries. It may not know files.
+//! Detection of a *conflict*: a leader that lacks committed entries.
 //!
-//! Raft elects no such leader, unless a voter was started from an old copy of its data folder. That voter has forgotten what it
-//! acknowledged. This member may then hold the only copy of acknowledged writes, and Raft would cut them off its log.
+//! Raft elects no such leader, unless a voter was started from an old copy of its data folder. That voter has lost
+//! entries that it acknowledged. This member may then hold the only copy of acknowledged writes, and Raft would
+//! truncate them.
 //!
-//! Invariant: **a member never replaces an entry that it knows to be committed.** It leaves consensus, serves no client, keeps its
-//! data, and names the entries in its status.
+//! Invariant: **a member never replaces an entry that it knows to be committed.** It leaves consensus, serves no
+//! client, keeps its data, and names the entries in its status.
 
 use raft::{Envelope, Index, Input, LogId, Message, NodeId, Raft, Recovered, SoftState, Term};
 
@@ -16,13 +17,14 @@ use crate::{Batch, DataLoss, DiaryKind, PeerMessage, RepairMessage};
 /// The number of terms whose first entry a member remembers.
 const TERM_STARTS_MAX: usize = 256;
 
-/// The newest commit that every later leader must have.
+/// Checks peers' input against the newest committed entry, which every later leader must have.
 #[derive(Default)]
 pub(super) struct CommitGuard {
-    /// An entry that was committed in its own term. Other entries may be missing from a leader that is only out of date.
+    /// The newest entry that was committed in its own term. A leader that is merely stale may lack other entries.
     committed: LogId,
     conflict: Option<DataLoss>,
-    /// The first committed entry of each term, the oldest first. The log forgets them with a purge.
+    /// The *term starts*: the first committed entry of each term, oldest first. They outlast log compaction, so that
+    /// the receiver of a snapshot can check it for a conflict.
     term_starts: Vec<LogId>,
     has_unsaved_starts: bool,
 }
@@ -62,7 +64,7 @@ impl CommitGuard {
         self.conflict
     }
 
-    /// An entry of the log is applied.
+    /// Records an applied entry as committed.
     pub(super) fn note_commit(
         &mut self,
         environment: &mut Environment,
@@ -77,7 +79,7 @@ impl CommitGuard {
         }
     }
 
-    /// Whether a peer's message must not reach this member, because the two have different histories.
+    /// Checks whether a peer's message contradicts this member's committed entries.
     pub(super) fn conflicts_with(
         &mut self,
         environment: &mut Environment,
@@ -103,7 +105,7 @@ impl CommitGuard {
         Conflict::New
     }
 
-    /// The same for a peer's snapshot, which is of committed entries.
+    /// Checks whether a snapshot that ends at `last` contradicts this member's committed entries.
     pub(super) fn conflicts_with_snapshot(
         &mut self,
         environment: &mut Environment,
@@ -127,20 +129,20 @@ impl CommitGuard {
         Conflict::None
     }
 
-    /// Takes the starts of the terms that a peer's snapshot covers. This member may send that snapshot on.
+    /// Adopts the term starts that come with a peer's snapshot, because this member may send that snapshot to others.
     pub(super) fn adopt_term_starts(&mut self, environment: &mut Environment, starts: &[LogId]) {
         starts.iter().for_each(|start| self.note_term_start(*start));
         self.save_term_starts(environment);
     }
 
-    /// Is called before a snapshot takes the place of entries.
+    /// Persists new term starts. Must be called before a snapshot replaces log entries.
     pub(super) fn save_term_starts(&mut self, environment: &mut Environment) {
         if std::mem::take(&mut self.has_unsaved_starts) {
             environment.effects.save_term_starts = Some(self.term_starts.clone());
         }
     }
 
-    /// Lets a peer check its commits before it takes this member's snapshot.
+    /// Sends the term starts, so that the peer can check for a conflict before it installs this member's snapshot.
     pub(super) fn send_term_starts(&self, environment: &mut Environment, connections: &Connections, to: NodeId) {
         if connections.speaks_repair(environment, to) {
             let starts = self.term_starts.clone();
@@ -148,7 +150,7 @@ impl CommitGuard {
         }
     }
 
-    /// An entry of a leader's log that shows that it lacks the committed entry.
+    /// Finds an entry in a leader's message which proves that the leader lacks `self.committed`.
     fn contradiction_in(&self, raft: &Raft<Batch>, envelope: &Envelope<Batch>) -> Option<LogId> {
         let committed = self.committed;
         if envelope.term < committed.term {
@@ -156,7 +158,7 @@ impl CommitGuard {
         }
         let shown = match &envelope.message {
             Message::Heartbeat { commit, .. } | Message::Commit { commit } => *commit,
-            // The entry nearest to the committed one tells the most.
+            // The entry nearest to the committed one is the strongest evidence.
             Message::AppendEntries { previous, entries, .. } => {
                 let count = usize::try_from(committed.index.ahead_of(previous.index)).unwrap_or(usize::MAX);
                 let before = &entries[..count.min(entries.len())];
@@ -168,6 +170,7 @@ impl CommitGuard {
         (raft.excludes(shown, committed) && envelope.is_valid()).then_some(shown)
     }
 
+    /// Records the conflict. `other` is the peer's contradicting entry.
     fn enter_conflict(
         &mut self,
         environment: &mut Environment,
@@ -182,7 +185,7 @@ impl CommitGuard {
         self.conflict = Some(conflict);
         let name = environment.diary.name(from);
         environment.diary.note(DiaryKind::Divergence, format!("{name} has the entry {other}: {conflict}"));
-        // A former leader steps down.
+        // If this member still leads, the peer's higher term makes it step down.
         raft.step(Input::Received(Envelope { from, to: environment.options.id, term, message: Message::StaleTerm }));
         environment.status_due = true;
     }

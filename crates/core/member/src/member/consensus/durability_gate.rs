@@ -15,8 +15,8 @@ pub(super) struct DurabilityGate {
 }
 
 impl DurabilityGate {
-    /// Keeps a message until its write is durable. Of two acknowledgements that wait for the same write, only the higher one is
-    /// kept: while a disk stalls, the leader asks for another at every heartbeat.
+    /// Keeps a message until its write is durable. Of two acknowledgements that wait for the same write, only the
+    /// higher one is kept: while a disk stalls, the leader asks for another at every heartbeat.
     pub(super) fn push(&mut self, outgoing: Outgoing<Batch>) {
         let Outgoing { after, envelope } = outgoing;
         if let Message::AppendAccepted { matched: newer } = envelope.message {

@@ -1,7 +1,7 @@
 //! Eviction of log entries from memory.
 //!
-//! Invariant: **the memory of the log does not depend on how far another member is behind.** Each member evicts by itself.
-//! `raft::fetch` has the rules that make this safe.
+//! Invariant: **the memory of the log does not depend on how far another member is behind.** Each member evicts by
+//! itself. `raft::fetch` has the rules that make this safe.
 
 use raft::{Index, Input, NodeId, Raft};
 
@@ -10,12 +10,13 @@ use crate::member::peers::Connections;
 use crate::release::HELD_VERSION;
 use crate::{Batch, Limits, PeerMessage};
 
-/// This multiple of `Limits::log_memory_bytes` may stay for a short lag, so that a busy ensemble reads no disk.
+/// A short lag may keep this multiple of `Limits::log_memory_bytes` in memory, so that a busy ensemble reads no disk.
 const LAG_FACTOR: usize = 8;
-/// Bytes of entries under way to one follower, at most.
+/// The upper bound of [`window_bytes`].
 const WINDOW_BYTES_MAX: usize = 8 << 20;
 
-/// Bytes of entries under way to one follower. They must fit its queue, or each catch-up would drop the connection.
+/// The bytes of entries that may be in flight to one follower. They must fit its send queue, or each catch-up would
+/// drop the connection.
 pub(super) fn window_bytes(limits: &Limits) -> usize {
     (limits.peer_queue_bytes / 2).clamp(1, WINDOW_BYTES_MAX)
 }
@@ -26,12 +27,14 @@ pub(super) fn trim_log_memory(environment: &mut Environment, raft: &mut Raft<Bat
     let lagging = kept.saturating_mul(LAG_FACTOR).min(window_bytes(&environment.options.limits)).max(kept);
     if let Some(index) = raft.evictable(kept, lagging) {
         raft.step(Input::Forget(index));
-        // The next drain asks for an evicted entry that is needed.
+        // If an unapplied entry was evicted, the next turn must start at once to fetch it.
         environment.hurried |= index > applied;
     }
 }
 
-/// Followers commit without the leader's disk. If that disk is the slowest, its entries would fill the memory.
+/// Whether a full window of applied entries is not yet durable here, so that the leader must delay new requests.
+///
+/// Followers can commit without the leader's disk. If that disk is the slowest, unwritten entries would fill memory.
 #[must_use]
 pub(super) fn is_disk_behind(environment: &Environment, raft: &Raft<Batch>) -> bool {
     let most = window_bytes(&environment.options.limits);
@@ -40,7 +43,8 @@ pub(super) fn is_disk_behind(environment: &Environment, raft: &Raft<Batch>) -> b
     raft.held_weight() >= most && unwritten.map(|(_, entry)| entry.weight()).sum::<usize>() >= most
 }
 
-/// Members of older releases cannot read entries back. They evict when the leader says that all disks hold an entry.
+/// Announces the index up to which all disks hold the log. Members of older releases cannot read entries back from
+/// disk, so they evict only up to that index.
 pub(super) fn announce_held(
     environment: &mut Environment,
     raft: &Raft<Batch>,

@@ -36,7 +36,7 @@ pub(super) struct Consensus {
     stalls: Stalls,
     confirmation: Confirmation,
     guard: CommitGuard,
-    /// The newest entry of which this leader said that all disks hold it.
+    /// The highest index that this leader has announced as durable on all members.
     announced_held: Index,
 }
 
@@ -74,7 +74,7 @@ impl Consensus {
         &self.soft_state
     }
 
-    /// Whether this member has promised nothing to anybody, and was told of nothing.
+    /// Whether Raft is in its initial state: no term, no vote, no entry, and no lost entry to repair.
     pub(super) fn is_blank(&self) -> bool {
         let core = self.raft.status();
         core.ballot == Ballot::default() && core.last == LogId::default() && core.missing.is_none()
@@ -84,6 +84,7 @@ impl Consensus {
         self.raft.membership().all_voters().into_iter().eq([environment.options.id])
     }
 
+    /// A unique tag, which links a Raft input to its outcome.
     pub(super) fn new_tag(&mut self) -> Tag {
         self.next_tag += 1;
         Tag(self.next_tag - 1)
@@ -108,7 +109,7 @@ impl Consensus {
         std::mem::replace(&mut self.soft_state, soft_state)
     }
 
-    /// When the next timer fires, in nanoseconds.
+    /// The time of the next timer event, in nanoseconds.
     pub(super) fn next_timer(&self) -> u64 {
         self.timers.next()
     }
@@ -153,7 +154,7 @@ impl Consensus {
         tag
     }
 
-    /// Hands the leadership over, if this member still has it.
+    /// Transfers the leadership and notes the reason in the diary, if this member still leads.
     pub(super) fn give_way(&mut self, environment: &mut Environment, to: NodeId, why: String, is_leading: bool) {
         if is_leading {
             environment.diary.note(DiaryKind::Transfer, why);

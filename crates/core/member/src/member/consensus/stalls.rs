@@ -1,9 +1,9 @@
-//! Process stalls of members, and the time that they add to the election timeout. It may not know why a process did not run.
+//! Process stalls, and the *allowance*: the time that they add to the election timeout.
 //!
-//! On a starved machine a leader may get no turn for longer than an election timeout. It is deposed, and soon its successor
-//! stands still as well. So each member measures stalls: its own turns that come late, and the silence of a leader that was
-//! there all along, for its connection stood. The election timeout grows by the longest stall of late, up to a bound, and
-//! shrinks again when none follows. A killed leader's connection breaks, which is evidence: no such election waits.
+//! On an overloaded machine, a leader may be paused for longer than an election timeout. It is deposed, and soon its
+//! successor is paused as well. So each member measures two kinds of stall: its own late turns, and the silence of a
+//! leader whose connection stayed open. The allowance is the longest recent stall, up to a bound, and decays over time.
+//! It does not delay the election after a crash, because a broken connection starts that election.
 
 use raft::{NodeId, SoftState, TimerSettings, Timers};
 
@@ -11,38 +11,39 @@ use crate::clock::MILLISECOND;
 use crate::member::common::environment::Environment;
 use crate::{DiaryKind, Now};
 
-/// A stall is forgotten by half in this time, in nanoseconds.
+/// The allowance halves after this time, in nanoseconds.
 const HALF_LIFE: u64 = 60_000 * MILLISECOND;
-/// The allowance is at most so many times `timing.election_max`.
+/// The largest allowance, as a multiple of `timing.election_max`.
 const ALLOWANCE_MAX: u64 = 3;
-/// What is shorter is not looked at, in nanoseconds: this is done for every message.
+/// Shorter delays are skipped early, because the check runs for every message. In nanoseconds.
 const STALL_MIN: u64 = 10 * MILLISECOND;
-/// Silence is a stall from so many heartbeats on.
+/// The number of missed heartbeats that counts as a stall.
 const HEARTBEATS_MISSED: u64 = 3;
 
 /// Stalls that this member measured.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stalls {
-    /// The longest stall of late, in nanoseconds, and when it was measured.
+    /// The length of the longest recent stall, and the time of its measurement, in nanoseconds.
     longest: (u64, u64),
-    /// The newest turn, in nanoseconds.
+    /// The start of the latest turn, in nanoseconds.
     turn: u64,
-    /// The leader, and when it was heard last.
+    /// The leader, and the time of its last message.
     leader: Option<(NodeId, u64)>,
-    /// The leader before it, whose connection stands, and when it was heard last.
+    /// The previous leader, if it is still connected, and the time of its last message.
     former: Option<(NodeId, u64)>,
-    /// The allowance that the diary tells of.
+    /// The allowance that was last noted in the diary, in nanoseconds.
     told: u64,
 }
 
 impl Stalls {
-    /// A turn begins that was due at `deadline` at the latest. Says how long the member stood still.
+    /// Records the start of a turn that was due at `deadline`. Returns its delay, in nanoseconds.
     fn turn(&mut self, now: u64, deadline: u64) -> u64 {
         let before = std::mem::replace(&mut self.turn, now);
         now.saturating_sub(deadline.max(before))
     }
 
-    /// A peer speaks, while `leader` is known to lead. Says how long a leader was silent with its connection standing.
+    /// Records a peer's message. Returns the nanoseconds of silence before it if the peer is the current or previous
+    /// leader, and otherwise 0.
     fn heard(&mut self, now: u64, from: NodeId, leader: Option<NodeId>) -> u64 {
         let silence = |one: Option<(NodeId, u64)>| one.filter(|(id, _)| *id == from).map(|(_, at)| now - at.min(now));
         let silent = silence(self.leader).max(silence(self.former)).unwrap_or(0);
@@ -58,7 +59,7 @@ impl Stalls {
         silent
     }
 
-    /// A connection broke: silence says nothing any more.
+    /// Forgets a disconnected peer, whose silence is no evidence of a stall.
     pub(super) fn lost(&mut self, peer: NodeId) {
         self.leader = self.leader.filter(|(id, _)| *id != peer);
         self.former = self.former.filter(|(id, _)| *id != peer);
@@ -75,7 +76,7 @@ impl Stalls {
         self.allowance(self.turn, timing) / MILLISECOND
     }
 
-    /// How much longer elections wait at present, in nanoseconds.
+    /// The current allowance, in nanoseconds.
     fn allowance(&self, now: u64, timing: TimerSettings) -> u64 {
         let (longest, at) = self.longest;
         let halvings = u32::try_from(now.saturating_sub(at) / HALF_LIFE).unwrap_or(u32::MAX);
@@ -83,13 +84,13 @@ impl Stalls {
         if left < timing.heartbeat { 0 } else { left }
     }
 
-    /// A turn begins: a member that had none for long waits longer for others.
+    /// Counts the delay of the current turn as a stall of this member.
     pub(super) fn check_own_stall(&mut self, environment: &mut Environment, timers: &mut Timers, now: Now) {
         let stall = self.turn(now.nanoseconds, timers.next());
         self.check_stall(environment, timers, now, stall, environment.options.id);
     }
 
-    /// A peer speaks: a leader that was silent and is there may be so again.
+    /// Counts the silence before a leader's message as a stall of that leader.
     pub(super) fn check_stall_of(
         &mut self,
         environment: &mut Environment,
@@ -110,6 +111,7 @@ impl Stalls {
         }
     }
 
+    /// Records that the member `of` stalled for `stall` nanoseconds, and updates the allowance in the timers.
     pub(super) fn check_stall(
         &mut self,
         environment: &mut Environment,
@@ -152,28 +154,28 @@ mod tests {
         let mut stalls = Stalls::default();
         let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing) / MILLISECOND;
         stalls.note(0, 2 * timing.heartbeat, timing);
-        assert_eq!(allowance(&stalls, 0), 0, "that is no stall");
+        assert_eq!(allowance(&stalls, 0), 0, "two missed heartbeats are no stall");
         stalls.note(0, 500 * MILLISECOND, timing);
         stalls.note(1, 200 * MILLISECOND, timing);
         assert_eq!(allowance(&stalls, 2), 500);
         assert_eq!(allowance(&stalls, HALF_LIFE), 250);
-        assert_eq!(allowance(&stalls, 4 * HALF_LIFE), 0, "less than a heartbeat is nothing");
+        assert_eq!(allowance(&stalls, 4 * HALF_LIFE), 0, "an allowance below one heartbeat is dropped");
         stalls.note(0, u64::MAX, timing);
         assert_eq!(allowance(&stalls, 0), ALLOWANCE_MAX * timing.election_max / MILLISECOND);
         assert_eq!(allowance(&stalls, u64::MAX), 0);
     }
 
     #[test]
-    fn silence_counts_only_of_a_leader_whose_connection_stands() {
+    fn only_the_silence_of_a_connected_leader_counts() {
         let mut stalls = Stalls::default();
         assert_eq!(stalls.heard(10, LEADER, Some(LEADER)), 0);
         assert_eq!(stalls.heard(11, NEXT, Some(LEADER)), 0);
         assert_eq!(stalls.heard(60, LEADER, Some(LEADER)), 50);
-        // It is deposed meanwhile, and comes back.
+        // The leader is deposed during its stall, and then resumes.
         assert_eq!(stalls.heard(700, NEXT, Some(NEXT)), 0);
         assert_eq!(stalls.heard(900, LEADER, Some(NEXT)), 840);
-        assert_eq!(stalls.heard(5_000, LEADER, Some(NEXT)), 0, "it leads no more, and need not speak");
+        assert_eq!(stalls.heard(5_000, LEADER, Some(NEXT)), 0, "a former leader sends no heartbeats");
         stalls.lost(NEXT);
-        assert_eq!(stalls.heard(9_000, NEXT, Some(NEXT)), 0, "its process is another one");
+        assert_eq!(stalls.heard(9_000, NEXT, Some(NEXT)), 0, "the peer may have restarted");
     }
 }

@@ -7,21 +7,23 @@ use crate::Now;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 
-/// The log's unfinished writes. Times are nanoseconds of the awake clock.
+/// The log's unfinished writes. Times are nanoseconds of the awake clock, which excludes this process's pauses.
 #[derive(Default)]
 pub(super) struct DiskWait {
     /// The time since which the log has work and has finished no write.
     writing_since: Option<u64>,
-    /// The newest write that was handed out.
+    /// The newest write that was passed to the log.
     newest_write: Ticket,
 }
 
 impl DiskWait {
+    /// Records that a write was passed to the log.
     pub(super) fn note_write(&mut self, environment: &Environment, ticket: Ticket) {
         self.newest_write = ticket;
         self.writing_since.get_or_insert(environment.clock.awake());
     }
 
+    /// Records that a write is durable. Without a leader, a slow write extends the election timeout.
     pub(super) fn note_written(
         &mut self,
         environment: &mut Environment,
@@ -38,6 +40,7 @@ impl DiskWait {
         self.writing_since = (ticket < self.newest_write).then_some(environment.clock.awake());
     }
 
+    /// The time for which the log has had work and has finished no write.
     pub(super) fn disk_wait(&self, environment: &Environment) -> u64 {
         self.writing_since.map_or(0, |since| environment.clock.awake() - since)
     }

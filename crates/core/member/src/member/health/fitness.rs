@@ -1,5 +1,5 @@
-//! Members that should not lead, for a reason outside of consensus. A leader does not return the leadership to them for their
-//! priority. It may not know the reason.
+//! *Unfit* peers: members that should not lead, for a reason that Raft cannot see. A leader does not transfer the
+//! leadership to them for their higher priority.
 
 use raft::{Input, NodeId};
 
@@ -9,7 +9,7 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::member::storage::disk_space::Space;
 
-/// Tells a leader's core whether any reason speaks against this peer.
+/// Reports to Raft whether a peer is unfit: by its own declaration, by a full disk, or by a stall.
 pub(in crate::member) fn judge_peer(
     environment: &Environment,
     consensus: &mut Consensus,
@@ -23,7 +23,7 @@ pub(in crate::member) fn judge_peer(
     consensus.step(Input::Unfit(peer, is_unfit));
 }
 
-/// A leader's core does not know yet which peers are unfit to lead.
+/// Reports the known unfit peers to Raft after an election, because a new leader starts without that knowledge.
 pub(in crate::member) fn judge_peers(consensus: &mut Consensus, connections: &Connections, space: &Space) {
     for &peer in space.short_peers().chain(connections.unfit()) {
         consensus.step(Input::Unfit(peer, true));

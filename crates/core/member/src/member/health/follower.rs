@@ -1,4 +1,6 @@
-//! Progress as a follower or learner sees it: whether it can serve current data. It may not know its clients.
+//! A follower's or learner's check of whether it can serve current data.
+//!
+//! Times are nanoseconds of the awake clock, which excludes this process's pauses.
 
 use raft::{Envelope, Index, LogId, Message, Role};
 
@@ -11,11 +13,11 @@ use crate::{DiaryKind, PeerMessage};
 /// The contact with the leader of the present term.
 #[derive(Default)]
 struct LeaderContact {
-    /// Its last heartbeat or entries.
+    /// The arrival of the leader's last heartbeat, entries or commit index.
     heard_at: u64,
-    /// The last part of a long message or of a snapshot.
+    /// The arrival of the last part of a long message or of a snapshot.
     received_at: Option<u64>,
-    /// The time since which the leader reports that it does not hear this member.
+    /// The time since which the leader reports that this member's messages do not reach it.
     missed_since: Option<u64>,
 }
 
@@ -25,16 +27,19 @@ impl LeaderContact {
     }
 }
 
-/// The distance to the commit index. It outlasts connections and leaders, because a new one brings no data by itself.
+/// The distance to the commit index. A new connection or leader does not reset it, because neither brings data by
+/// itself.
 #[derive(Default)]
 struct Lag {
     /// The highest commit index that a leader has announced.
     commit: Index,
-    /// A committed entry that is not applied here, and the time since which that is known.
+    /// A committed index that is not applied here yet, and the time at which it became the goal.
     goal: Option<(Index, u64)>,
     /// The end of the log and the applied index at the last progress.
     position: (LogId, Index),
+    /// The last time at which this member made progress, or could not be expected to.
     moved_at: u64,
+    /// Whether this member has stopped serving because of the lag.
     is_behind: bool,
 }
 
@@ -68,6 +73,7 @@ impl FollowerProgress {
         self.lag.is_behind
     }
 
+    /// Records the arrival and the commit index of a message from the leader.
     pub(super) fn heard_leader(&mut self, environment: &Environment, message: &PeerMessage) {
         let PeerMessage::Raft(Envelope { message, .. }) = message else { return };
         let commit = match message {
@@ -79,13 +85,14 @@ impl FollowerProgress {
         self.lag.commit = self.lag.commit.max(commit);
     }
 
-    /// Whether data of the leader are arriving, or on their way to the disk.
+    /// Whether data from the leader are arriving, or are being written to the disk.
     pub(super) fn is_taking_entries(&self, environment: &Environment, consensus: &Consensus, disk: &DiskWait) -> bool {
         let is_recent = |at: u64| environment.clock.awake() - at < contact_timeout(environment);
         let is_writing = disk.is_writing() && !disk.is_stalled(environment, consensus);
         is_writing || self.contact.received_at.is_some_and(is_recent)
     }
 
+    /// Updates the lag. The member is behind if it makes no progress for the stall timeout, or if its goal is overdue.
     pub(super) fn check_lag(&mut self, environment: &mut Environment, consensus: &Consensus, disk: &DiskWait) {
         assert!(consensus.soft_state().role != Role::Leader, "a leader has no lag");
         let awake = environment.clock.awake();
@@ -97,7 +104,7 @@ impl FollowerProgress {
             (self.is_taking_entries(environment, consensus, disk) && !is_disk_slow) || marks.applied < marks.commit;
         let is_overdue = self.is_lag_overdue(environment, consensus);
         let has_contact = consensus.soft_state().leader.is_some() && !self.is_leader_silent(environment, consensus);
-        // A slow link falls silent again and again. Only a long silence stops the clock of the goal.
+        // A slow link has many short silences. Only a long silence resets the goal.
         let is_alone = awake - self.contact.heard_at >= long_stall_timeout(environment, consensus);
         let lag = &mut self.lag;
         let position = (marks.last, marks.applied);
@@ -111,7 +118,7 @@ impl FollowerProgress {
         }
         if lag.goal.is_none_or(|(goal, _)| goal <= marks.applied) {
             lag.goal = (marks.applied < lag.commit).then_some((lag.commit, awake));
-            // A goal that was reached late is old itself.
+            // After a late goal, the data are still stale. The member must reach the next goal in time.
             lag.is_behind &= is_overdue && lag.goal.is_some();
         } else if has_contact {
             lag.is_behind |= is_overdue || awake - lag.moved_at >= timeout;
@@ -133,7 +140,10 @@ impl FollowerProgress {
         self.lag.goal.is_some_and(|(_, since)| environment.clock.awake() - since >= limit())
     }
 
-    /// Elections may wait longer for a paused leader. Clients cannot: if it runs, it counts the time of their leases.
+    /// Whether the leader has been silent for too long to keep clients here.
+    ///
+    /// The allowance for process stalls at most doubles this timeout: a leader that still runs expires the clients'
+    /// leases.
     pub(super) fn is_leader_silent(&self, environment: &Environment, consensus: &Consensus) -> bool {
         let timeout = contact_timeout(environment);
         environment.clock.awake() - self.contact.heard_at > timeout + allowance(environment, consensus).min(timeout)

@@ -1,5 +1,7 @@
-//! Progress as the leader sees it: the followers that take its entries, and its step-down without a quorum of them. It may not know
-//! what entries hold.
+//! The leader's check of replication: it steps down if its entries reach no quorum although its heartbeats do.
+//!
+//! Each link has two *lanes*: the control lane for heartbeats, and the bulk lane for entries and requests. A *finding*
+//! is a fault that the status reports. Times are nanoseconds of the awake clock, which excludes this process's pauses.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +15,8 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{DiaryKind, Finding, FindingKind, Now, PeerMessage, ProgressReport};
 
-/// A follower that needs a snapshot gets this multiple of the timeout: no byte moves while the snapshot is written or loaded.
+/// A follower that needs a snapshot gets this multiple of the timeout: no byte moves while the snapshot is written or
+/// loaded.
 const SNAPSHOT_FACTOR: u64 = 8;
 /// If an election would need a silent voter, the leader waits for this multiple of the timeout.
 const ABSENT_FACTOR: u64 = 5;
@@ -25,7 +28,7 @@ const UNFIT_TIME: u64 = 300 * SECOND;
 const LINK_MEMORY: u64 = 10 * SECOND;
 /// Lost entries stay a finding for this time, although the leader replaces them at once.
 const LOSS_MEMORY: u64 = 60 * SECOND;
-/// Wall clocks may differ by this time.
+/// The largest difference between wall clocks that is not reported.
 const CLOCK_SKEW_MAX_MILLISECONDS: u64 = 2_000;
 
 /// The followers of the present term. Empty unless this member leads.
@@ -40,26 +43,29 @@ struct Replication {
 #[derive(Default)]
 struct Follower {
     matched: Index,
-    /// The last time at which it took entries, or lacked none.
+    /// The last time at which the follower accepted entries, lacked none, or reported a reason for its delay.
     moved_at: u64,
     needs_snapshot: bool,
-    /// Its last message in each lane.
+    /// The arrival of the last message in the control lane.
     control_at: u64,
+    /// The arrival of the last data in the bulk lane.
     bulk_at: u64,
     /// The last check at which the control lane was silent.
     absent_at: u64,
     report: ProgressReport,
-    /// The time since which its wall clock differs, and the seconds that it is ahead.
+    /// The time since which the follower's wall clock differs, and the seconds by which that clock is ahead.
     skew: Option<(u64, i64)>,
 }
 
 /// The consequences of this member's step-downs.
 #[derive(Default)]
 struct StepDowns {
-    /// Their number since the commit index reached `commit`.
+    /// The number of step-downs since the commit index reached `commit`.
     count: u32,
     commit: Index,
+    /// This member does not campaign until this time.
     abstains_until: u64,
+    /// This member reports itself as unfit to lead until this time.
     unfit_until: u64,
 }
 
@@ -89,7 +95,7 @@ impl Follower {
         }
     }
 
-    /// Whether it answers heartbeats, and has taken no entry for `timeout`.
+    /// Whether the follower responds to heartbeats, but has accepted no entry for `timeout`.
     fn is_stalled(&self, awake: u64, timeout: u64) -> bool {
         awake - self.moved_at.max(self.absent_at) >= timeout * if self.needs_snapshot { SNAPSHOT_FACTOR } else { 1 }
     }
@@ -131,7 +137,7 @@ impl Replication {
 pub(super) struct LeaderProgress {
     replication: Replication,
     step_downs: StepDowns,
-    /// Findings that outlast their evidence, each with its end. At most three for each member.
+    /// Findings that outlast their evidence, each with its expiry time. At most three for each member.
     remembered: BTreeMap<Finding, u64>,
 }
 
@@ -191,6 +197,7 @@ impl LeaderProgress {
         }
     }
 
+    /// Records a follower's message. The rejection of an entry that the follower has acknowledged reveals data loss.
     pub(super) fn heard_follower(
         &mut self,
         environment: &mut Environment,
@@ -215,17 +222,18 @@ impl LeaderProgress {
         }
     }
 
-    /// Whether a follower's last report speaks against it as the next leader.
+    /// Whether a follower's last report makes it unfit to lead.
     pub(super) fn reports_stall(&self, id: NodeId) -> bool {
         let report = self.replication.followers.get(&id).map(|follower| follower.report);
         report.is_some_and(|report| report.has_stepped_down || report.is_behind || report.is_disk_stalled)
     }
 
-    /// Whether the finding is new.
+    /// Keeps a finding for `time` nanoseconds. Returns whether the finding is new.
     fn remember(&mut self, environment: &Environment, member: NodeId, kind: FindingKind, time: u64) -> bool {
         self.remembered.insert(Finding { member, kind }, environment.clock.awake() + time).is_none()
     }
 
+    /// Updates the progress of each follower, and considers a step-down if the commit index has stopped.
     pub(super) fn check_replication(
         &mut self,
         environment: &Environment,
@@ -263,7 +271,8 @@ impl LeaderProgress {
         }
     }
 
-    /// Nothing was committed for `timeout`. Another leader helps only if links are the cause, and the other voters can elect one.
+    /// Decides on a step-down after `timeout` without a commit. Another leader helps only if links are the cause, and
+    /// if the other voters can elect one.
     fn step_down_if_stalled(
         &mut self,
         environment: &Environment,
@@ -291,7 +300,7 @@ impl LeaderProgress {
         for id in stalled {
             self.remember(environment, id, FindingKind::GetsNoEntries, LINK_MEMORY);
         }
-        // Its log is the longest, so it would win again.
+        // This member has the longest log, so it would win again if it campaigned.
         self.step_downs.abstains_until = awake + 2 * stall_timeout(environment, consensus);
         self.step_downs.unfit_until = awake + UNFIT_TIME;
         self.step_downs.count = (self.step_downs.count + 1).min(DOUBLINGS_MAX);

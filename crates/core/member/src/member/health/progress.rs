@@ -1,11 +1,12 @@
-//! Progress of replication: a member is healthy if entries reach it and its disk, not if heartbeats do. It may not know why a link
-//! or a disk stalls.
+//! Progress of replication. A member is healthy only if entries reach it and its disk; heartbeats are not enough.
 //!
 //! - A leader whose entries reach no quorum steps down, and lets the others campaign first ([`LeaderProgress`]).
 //! - A follower that cannot serve current data shows its clients no leader ([`FollowerProgress`]).
-//! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled one.
+//! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled
+//!   one.
 //!
-//! Times are nanoseconds of the awake clock, so a member blames no peer for its own pause. Safety depends on nothing here.
+//! Times are nanoseconds of the awake clock, which excludes this process's pauses. So a member blames no peer for its
+//! own pause. Safety depends on nothing here.
 
 use raft::{Cause, NodeId, Role, Ticket, Trigger};
 
@@ -18,11 +19,14 @@ use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{Finding, FindingKind, Now, PeerMessage, ProgressReport};
-/// Reports in each contact timeout.
+
+/// The number of progress reports per contact timeout.
 const REPORTS_PER_TIMEOUT: u64 = 3;
-/// Each election adds this time to a leaky bucket. The fourth within that time passes the mark.
+/// Each election adds this time to a leaky bucket, which drains in real time.
 const ELECTION_COST: u64 = 30 * SECOND;
+/// Above this level of the bucket, the status reports frequent elections. Four within [`ELECTION_COST`] exceed it.
 const ELECTIONS_MARK: u64 = 3 * ELECTION_COST;
+/// The capacity of the bucket.
 const ELECTIONS_MAX: u64 = ELECTIONS_MARK + 20 * SECOND;
 
 /// This member's measurements of progress.
@@ -60,7 +64,8 @@ impl Progress {
         }
     }
 
-    /// The term or the leader has changed.
+    /// Restarts the measurements after a change of term or leader. A new leader counts its election, unless that was
+    /// planned.
     pub(in crate::member) fn restart_progress(&mut self, environment: &Environment, consensus: &Consensus) {
         let awake = environment.clock.awake();
         let leads = consensus.soft_state().role == Role::Leader;
@@ -146,7 +151,8 @@ impl Progress {
         self.follower.stall(environment, consensus)
     }
 
-    /// Whether this member lets an election timeout pass: it has just stepped down, or its own vote would wait for its disk.
+    /// Whether this member skips an election timeout: it has just stepped down, or its own vote would wait for its
+    /// disk.
     pub(in crate::member) fn is_unfit_to_campaign(&self, environment: &Environment) -> bool {
         self.leader.abstains(environment.clock.awake())
             || self.disk.disk_wait(environment) >= environment.options.pacing().election_min
@@ -192,7 +198,7 @@ impl Progress {
         }
     }
 
-    /// The faults that this member sees, in order.
+    /// The faults that this member has detected, sorted.
     ///
     /// `refusing` names the peers that refuse this member's data folder.
     pub(in crate::member) fn findings(

@@ -10,29 +10,34 @@ use crate::member::peers::Connections;
 /// From this version of the peer protocol on, members understand `PeerMessage::Progress` and `PeerMessage::BulkPing`.
 const PROGRESS_VERSION: u16 = 9;
 pub(super) const SECOND: u64 = 1_000 * MILLISECOND;
-/// The contact timeout is `timing.election_max`, but no shorter than this: TCP takes 200 ms to repeat one lost packet.
+/// The shortest contact timeout. TCP takes 200 ms to retransmit one lost packet.
 const CONTACT_TIMEOUT_MIN: u64 = 600 * MILLISECOND;
 /// Replication has stalled after this multiple of the contact timeout without progress.
 const STALL_TIMEOUTS: u64 = 3;
-/// A busy machine can cause a shorter stall, so that is no finding.
+/// The shortest stall that the status reports. A busy machine can cause shorter ones.
 pub(super) const LONG_STALL: u64 = 5 * SECOND;
 
+/// The time that recent process stalls add to timeouts.
 pub(super) fn allowance(environment: &Environment, consensus: &Consensus) -> u64 {
     consensus.allowance_milliseconds(environment) * MILLISECOND
 }
 
+/// The silence after which a peer counts as unreachable.
 pub(super) fn contact_timeout(environment: &Environment) -> u64 {
     environment.options.pacing().election_max.max(CONTACT_TIMEOUT_MIN)
 }
 
+/// The time without progress after which a leader may step down, or a follower stops serving.
 pub(super) fn stall_timeout(environment: &Environment, consensus: &Consensus) -> u64 {
     contact_timeout(environment) * STALL_TIMEOUTS + allowance(environment, consensus)
 }
 
+/// The time without progress after which the status reports a stall.
 pub(super) fn long_stall_timeout(environment: &Environment, consensus: &Consensus) -> u64 {
     stall_timeout(environment, consensus).max(LONG_STALL)
 }
 
+/// Whether both this member and the peer support progress reports.
 pub(super) fn exchanges_progress(environment: &Environment, connections: &Connections, peer: NodeId) -> bool {
     let theirs = connections.of(peer).map_or(0, |release| release.newest);
     theirs.min(environment.options.peer_version) >= PROGRESS_VERSION

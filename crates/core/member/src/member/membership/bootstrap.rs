@@ -1,11 +1,12 @@
-//! Bootstrap: the conditions under which members with empty data folders start a new ensemble. It may not know connections.
+//! Bootstrap: the conditions under which members with empty data folders start a new ensemble.
 //!
-//! Invariant: **no second ensemble is bootstrapped beside a member that has data and can be reached.** Two of three members whose
-//! disks were emptied are a majority of their list. So a member without log entries neither campaigns nor votes for another such
-//! member until all listed members have answered that they have no data.
+//! Invariant: **no second ensemble is bootstrapped beside a member that has data and can be reached.** Two of three
+//! members whose disks were emptied are a majority of their list. So a member without log entries neither campaigns nor
+//! votes for another such member until all listed members have answered that they have no data.
 //!
-//! A member that does not answer may never have started. After [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait) a
-//! majority goes on without it, unless [`Limits::bootstrap_requires_all`](crate::Limits::bootstrap_requires_all) is set.
+//! A member that does not answer may never have started. After
+//! [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait) a majority goes on without it, unless
+//! [`Limits::bootstrap_requires_all`](crate::Limits::bootstrap_requires_all) is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,17 +19,17 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{Batch, DiaryKind, Now, id_of};
 
-/// What the other members have said of themselves and of this member.
+/// The information from peers and from the backup store that decides whether this member may bootstrap.
 pub(in crate::member) struct Bootstrap {
-    /// When the wait for silent members ends, in nanoseconds. `None`: it is over.
+    /// The end of the wait for silent members, in nanoseconds. `None` once the wait is over.
     waits_until: Option<u64>,
     /// Members that were connected since the start.
     answered: BTreeSet<NodeId>,
-    /// The IDs of the members that have data. Their numbers may be others than the configuration says.
+    /// The IDs of the members that have data. Their member numbers may differ from those in the configuration.
     have_data: BTreeSet<NodeId>,
-    /// Why members that are not connected refuse this member.
+    /// The reason that each disconnected peer gave for refusing this member.
     refusals: BTreeMap<NodeId, String>,
-    /// Why the store of the continuous backup forbids a new ensemble.
+    /// The reason why the store of the continuous backup forbids a new ensemble.
     backup: Option<String>,
 }
 
@@ -50,7 +51,7 @@ impl Bootstrap {
         self.refusals.remove(&peer);
     }
 
-    /// A peer tells whether it has data. It need not be listed: it may have replaced a listed member.
+    /// Records whether a peer has data. The peer need not be listed, because it may have replaced a listed member.
     pub(in crate::member) fn peer_has_data(
         &mut self,
         environment: &mut Environment,
@@ -74,7 +75,7 @@ impl Bootstrap {
         }
     }
 
-    /// A member that this one dials refuses it, or does not answer.
+    /// Records a failed connection attempt. `refusal` is `None` if the peer did not respond.
     pub(in crate::member) fn dial_failed(
         &mut self,
         environment: &mut Environment,
@@ -86,7 +87,7 @@ impl Bootstrap {
         self.refusals.extend(refusal.map(|why| (peer, why)));
     }
 
-    /// The store of the continuous backup has answered, or has failed to.
+    /// Records the result of the search for an earlier ensemble's backup. `None` permits the bootstrap.
     pub(in crate::member) fn backup_checked(
         &mut self,
         environment: &mut Environment,
@@ -102,7 +103,7 @@ impl Bootstrap {
         }
     }
 
-    /// A member that was restored goes on from the backup, also if that had no data.
+    /// The reason why the backup store forbids a bootstrap. A restored member is exempt, even if its backup was empty.
     pub(super) fn backup_obstacle(
         &self,
         environment: &Environment,
@@ -154,7 +155,8 @@ impl Bootstrap {
         membership_state.is_founder(environment, consensus, machine) && (!self.have_data.is_empty() || waits())
     }
 
-    /// Whether this asks for a vote that would bootstrap an ensemble too early. A candidate with log entries bootstraps nothing.
+    /// Whether `message` requests a vote that would bootstrap an ensemble too early. A candidate with log entries
+    /// belongs to an existing ensemble.
     pub(in crate::member) fn is_early_bootstrap(
         &self,
         environment: &Environment,
@@ -167,6 +169,7 @@ impl Bootstrap {
         *last <= consensus.raft().last() && self.delays_bootstrap(environment, consensus, machine, membership_state)
     }
 
+    /// The reason why this member is refused or delays the bootstrap, for the status.
     pub(super) fn bootstrap_obstacle(
         &self,
         environment: &Environment,
@@ -213,6 +216,7 @@ impl Bootstrap {
     }
 }
 
+/// Whether a peer's refusal is relevant: the peer is in the membership, or this member is not in it yet.
 fn is_known(environment: &Environment, consensus: &Consensus, peer: NodeId) -> bool {
     let membership = consensus.raft().membership();
     membership.contains(peer) || !membership.contains(environment.options.id)

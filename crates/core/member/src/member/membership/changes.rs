@@ -16,13 +16,13 @@ use crate::member::peers::Connections;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Members, MembershipChange, Now, Refused};
 
-/// So many changes wait for the one that is under way; whoever asks for more is refused.
+/// The number of changes that may wait behind the current one. Further requests are refused.
 const CHANGES_WAITING_MAX: usize = 64;
 
-/// What somebody asked this leader for.
+/// A request whose outcome Raft has not reported yet.
 struct PendingChange {
     asker: Requester,
-    /// The member that it is about; `None` for a wish for another leader.
+    /// The member that the change concerns. `None` for a leadership transfer.
     about: Option<NodeId>,
 }
 
@@ -31,17 +31,17 @@ struct PendingChange {
 pub(in crate::member) struct Changes {
     /// The requests that are under way in Raft, by their tags.
     asked: BTreeMap<Tag, PendingChange>,
-    /// Changes that were asked of this leader while another one was under way, in order. The core makes one at a time,
-    /// and some nobody asked for: the ensemble is founded, members tell their addresses.
+    /// Changes that arrived while another one was under way, in order. Raft allows only one at a time. A refusal would
+    /// surprise operators, because the bootstrap and address updates are changes too.
     waiting: VecDeque<(Requester, MembershipChange)>,
-    /// An entry of the term in which this member leads is committed.
+    /// Whether this leader has committed an entry of its own term.
     settled: bool,
-    /// When a leader tries to found the ensemble next, in nanoseconds.
+    /// The earliest time of the next attempt to propose the ensemble's number, in nanoseconds.
     found_at: u64,
 }
 
 impl Changes {
-    /// Somebody asks this leader for another membership.
+    /// Proposes, queues or refuses a requested membership change.
     #[must_use]
     pub(in crate::member) fn change_members(
         &mut self,
@@ -68,7 +68,7 @@ impl Changes {
         }
     }
 
-    /// Somebody asks this leader to end an upgrade.
+    /// Proposes the feature level that ends an upgrade, or refuses the request.
     #[must_use]
     pub(in crate::member) fn finish_upgrade(
         &mut self,
@@ -88,12 +88,12 @@ impl Changes {
         }
     }
 
-    /// Whether the ensemble is founded and no change of the membership is under way.
+    /// Whether this leader has committed in its term, the ensemble has its number, and no change is under way.
     pub(super) fn may_change_members(&self, consensus: &Consensus, membership_state: &MembershipState) -> bool {
         self.settled && membership_state.ensemble_id() != 0 && !membership_state.is_changing_members(consensus)
     }
 
-    /// The next change in line, once the one before it is through.
+    /// Takes the next queued change, once the previous one is applied.
     pub(in crate::member) fn next_waiting(
         &mut self,
         consensus: &Consensus,
@@ -102,7 +102,7 @@ impl Changes {
         self.waiting.pop_front_if(|_| !membership_state.is_changing_members(consensus))
     }
 
-    /// Somebody asks this leader for another leader.
+    /// Starts a requested leadership transfer.
     pub(in crate::member) fn hand_over(&mut self, consensus: &mut Consensus, asker: Requester, to: Option<NodeId>) {
         let tag = consensus.transfer_leadership(to);
         self.track(tag, PendingChange { asker, about: None });
@@ -120,7 +120,7 @@ impl Changes {
         Some((pending.asker, LeaderResponse::Changed { index: committed.index.0, member: pending.about? }))
     }
 
-    /// An entry is committed and applied: once it is one of its own term, a leader may found the ensemble.
+    /// Records an applied entry. A leader may change the membership only after a commit in its own term.
     pub(in crate::member) fn settled_by(&mut self, consensus: &Consensus, committed: &Committed<Batch>) {
         self.settled |= consensus.soft_state().role == Role::Leader && committed.term == consensus.soft_state().term;
     }
@@ -131,13 +131,13 @@ impl Changes {
         let pending = self.asked.remove(&tag)?;
         let outcome = match Refused::of(refusal) {
             Some(refused) => LeaderResponse::Refused(refused),
-            // Soon this leader can, or another one.
+            // The refusal is temporary, so the requester retries with this leader or the next.
             None => LeaderResponse::Declined(Decline::NotLeader),
         };
         Some((pending.asker, outcome))
     }
 
-    /// Leadership is where somebody wanted it.
+    /// Finishes a leadership transfer. `by` is the new leader.
     #[must_use]
     pub(in crate::member) fn handed_over(&mut self, tag: Tag, by: NodeId) -> Option<Response> {
         let pending = self.asked.remove(&tag)?;
@@ -155,7 +155,7 @@ impl Changes {
         is_ready: bool,
     ) -> bool {
         let unfounded = is_ready && self.settled && membership_state.ensemble_id() == 0;
-        // A number that is in the log and not applied yet stays the number.
+        // A number that is in the log but not yet applied must not be replaced.
         let is_proposed = || Members::of(consensus.raft().membership()).ensemble_id != 0;
         if !unfounded || now.nanoseconds < self.found_at || is_proposed() {
             return false;

@@ -1,13 +1,20 @@
-//! Joining without an operator (`membership.auto_join`): the request of an empty member, and the leader's decision. It may not know
-//! how a request travels.
+//! Joining without an operator (`membership.auto_join`): the request of an empty member, and the leader's decision.
+//!
+//! If the requested ID is in use, the leader replaces the ID's *holder* with the new member, its *successor*. The two
+//! have the same ID, but different member numbers (see [`crate::numbering`]).
 //!
 //! Invariants:
-//! - **A folder with data is never replaced by its own member.** Only a member that has promised nothing makes a request.
-//! - **An empty member elects no member with data.** It may have lost a folder whose acknowledgements the candidate lacks.
-//! - **A member that joins gets a number above all IDs.** Its folder records the number, so its file's list never makes it a founder.
+//! - **A member with data never requests its own replacement.** Only a member without a term, vote or entry asks to
+//!   join.
+//! - **An empty member elects no member with data.** It may have lost a folder with acknowledged entries that the
+//!   candidate lacks.
+//! - **A member that joins gets a number above all IDs.** Its folder records the number, so the member list in its
+//!   configuration never makes it a founder.
 //! - **A request never removes a successor.** Each successor has a higher number than the request names.
-//! - **A request removes only the member at its own peer address.** A copied file must not displace a member that reboots.
-//! - **Only the leader decides, at once.** No request is forwarded or queued, so the silence of the old holder is never old news.
+//! - **A request removes only the member at its own peer address.** A copied configuration must not displace a member
+//!   that reboots.
+//! - **Only the leader decides, at once.** No request is forwarded or queued, so the evidence of the holder's silence
+//!   is never stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,22 +32,22 @@ use crate::numbering::ID_MAX;
 use crate::roster::Roster;
 use crate::{DiaryKind, Limits, MemberAddress, MembershipChange, Now, Refused, id_of};
 
-/// No ensemble reaches this number. A request beyond it would use up the numbers.
+/// No ensemble reaches this member number. A request with a higher one could exhaust the numbers.
 const NUMBER_MAX: u64 = 1 << 48;
 /// With fewer voters, the others are no quorum without the old holder.
 const VOTERS_MIN: usize = 3;
-/// Characters of a reason that are kept.
+/// The maximum length of a stored reason, in characters.
 const REASON_MAX: usize = 1000;
 
-/// The state of both sides.
+/// The state of joining, both as the new member and as the leader.
 pub(in crate::member) struct Joining {
     /// Until this time, in nanoseconds, an empty member gives all listed members the chance to refuse its folder.
     listens_until: u64,
     /// The peers that know this member's number with another folder.
     refused_by: BTreeSet<NodeId>,
-    /// The outcome of its last request.
+    /// The outcome of this member's last join request.
     reason: Option<String>,
-    /// As leader: the members that a request wants to replace, and the time awake since which each has been silent.
+    /// As leader: the holders to replace, each with the start of its silence, in nanoseconds of the awake clock.
     silent_since: BTreeMap<NodeId, u64>,
 }
 
@@ -51,12 +58,12 @@ impl Joining {
         Joining { listens_until, refused_by: BTreeSet::new(), reason: None, silent_since: BTreeMap::new() }
     }
 
-    /// A peer takes part in consensus.
+    /// Records a Raft message from a peer, which ends that peer's silence.
     pub(in crate::member) fn heard(&mut self, peer: NodeId) {
         self.silent_since.remove(&peer);
     }
 
-    /// Followers do not speak to each other, so their silence means nothing.
+    /// Forgets all silences. Followers exchange no Raft messages, so only a leader can measure them.
     pub(in crate::member) fn leadership_ended(&mut self) {
         self.silent_since.clear();
     }
@@ -78,7 +85,8 @@ impl Joining {
         Some(JoinRequest { ensemble: environment.options.ensemble.clone(), member, is_refused })
     }
 
-    /// A peer knows this member's number with another folder. An empty member then takes no data under that number.
+    /// Records that a peer knows this member's number with another folder. An empty member then accepts no data under
+    /// that number.
     pub(in crate::member) fn folder_refused(
         &mut self,
         environment: &mut Environment,
@@ -92,7 +100,8 @@ impl Joining {
         }
     }
 
-    /// The members that refuse this member although it has data. Only a leader that never met its lost folder gave it those.
+    /// The peers that refuse this member's folder although it has data. Such data come from a leader that never saw the
+    /// member's previous folder.
     pub(in crate::member) fn refusing_peers(
         &self,
         consensus: &Consensus,
@@ -104,7 +113,7 @@ impl Joining {
         self.refused_by.iter().copied().filter(refuses).filter(|_| !membership_state.is_empty(consensus, machine))
     }
 
-    /// Keeps the outcome of this member's request for its status, and notes each new one.
+    /// Keeps the outcome of this member's request for the status, and notes each new outcome in the diary.
     pub(in crate::member) fn join_answered(
         &mut self,
         environment: &mut Environment,
@@ -119,12 +128,14 @@ impl Joining {
         }
     }
 
-    /// The reason why this member has not joined yet, for people.
+    /// The reason why this member has not joined yet, for the status.
     pub(super) fn join_obstacle(&self, consensus: &Consensus) -> Option<String> {
         self.reason.clone().filter(|_| consensus.is_blank())
     }
 
-    /// The next membership, or the reason for none.
+    /// The next membership for a join request, or the reason why the request must wait.
+    ///
+    /// The replacement of a voter takes two requests: one removes the holder, and the next adds the successor.
     pub(super) fn plan_join(
         &mut self,
         environment: &Environment,
@@ -148,7 +159,7 @@ impl Joining {
         }
         let add = |membership: &Membership, learner: bool| {
             let roster = Roster::of(membership);
-            // The member takes only a number above its own, which may stem from a lost ensemble.
+            // The joining member accepts only a number above its current one, which may come from a lost ensemble.
             let notes = Roster { last_id: roster.last_id.max(ID_MAX).max(number.0), ..roster }.encode();
             let member = MemberAddress { id: NodeId(id), ..request.member.clone() };
             let added = target(
@@ -167,11 +178,11 @@ impl Joining {
         let learner = present.learners.get(&holder);
         // The holder stays if its successor would be refused.
         let replaced = add(&without, learner.is_some_and(|learner| !learner.promote))?;
-        // A learner is replaced in one step, so that its successor keeps its standing.
+        // A learner is replaced in one step, so that the successor of a permanent learner is not promoted.
         Ok((if learner.is_some() { replaced } else { without }, JoinAnswer::Replacing))
     }
 
-    /// Whether the member that holds the ID may be removed for this request. The first request starts the time of its silence.
+    /// Checks that the holder may be removed for this request. Its silence is measured from the first request.
     fn check_replacement(
         &mut self,
         environment: &Environment,

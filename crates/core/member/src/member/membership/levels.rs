@@ -11,21 +11,22 @@ use crate::member::peers::Connections;
 use crate::release::{FIRST_VERSION, FeatureLevel, Release};
 use crate::roster::Roster;
 
-/// How members that are not connected count for the common level. One that returns with an older release is refused.
+/// The treatment of disconnected members in [`common_level`]. A member that returns with too old a release is refused.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Absent {
-    /// There is no common level without them.
+    /// A disconnected member prevents a common level.
     Unknown,
-    /// They count with their last release. For a client that waits.
+    /// A disconnected member counts with its last known release. Used while a client's request waits for the level.
     AsLastSeen,
-    /// The same, and those that were never seen do not count. For a new ensemble, of which they have no data.
+    /// Like `AsLastSeen`, but members that were never seen are ignored. Used for a new ensemble, of which they have no
+    /// data.
     Optional,
 }
 
 /// The highest level that all members understand.
 ///
 /// # Errors
-/// Members whose release is not known.
+/// The names of the members whose release is unknown.
 pub(super) fn common_level(
     environment: &Environment,
     consensus: &Consensus,
@@ -48,7 +49,7 @@ pub(super) fn common_level(
         common.version = common.version.min(release.newest);
         common.tables.retain(|table| release.tables.contains(table));
     }
-    // The first format of the list of members has no place for tables.
+    // The first format of the member list cannot store tables.
     if common.version == FIRST_VERSION {
         common.tables.clear();
     }
@@ -60,7 +61,7 @@ pub(super) fn common_level(
 /// The level that ends an upgrade.
 ///
 /// # Errors
-/// What stands in the way, for people.
+/// A message for the operator, if a member is disconnected or runs an older release.
 pub(in crate::member) fn final_level(
     environment: &Environment,
     consensus: &Consensus,
@@ -92,7 +93,7 @@ pub(in crate::member) fn final_level(
     Ok(common)
 }
 
-/// Proposes a membership that says this level.
+/// Proposes a membership that carries `level`.
 pub(super) fn raise_level(
     environment: &Environment,
     consensus: &mut Consensus,
@@ -106,6 +107,7 @@ pub(super) fn raise_level(
     tag
 }
 
+/// The inputs for validating a membership change. IDs can be reused only if no member runs the first release.
 pub(super) fn change_context(
     environment: &Environment,
     consensus: &Consensus,
@@ -119,15 +121,15 @@ pub(super) fn change_context(
     ChangeContext { learners_max, unix_milliseconds: now.unix_milliseconds, reuses_ids }
 }
 
-/// Whether this release has a late table that the ensemble does not use yet.
+/// Whether this release has a [late table](state::TableId::LATE) that the ensemble does not use yet.
 pub(in crate::member) fn awaits_tables(connections: &Connections, membership_state: &MembershipState) -> bool {
     connections.own().has_late_table_beyond(&membership_state.level().tables)
 }
 
-/// Whether this member's program understands the ensemble that its log tells of. To be asked before it says a word.
+/// Checks that this release supports the membership in the log. Must be called before the member sends a message.
 ///
 /// # Errors
-/// What it does not understand, as the end of a sentence about this version.
+/// The unsupported feature, worded to follow "this version".
 pub(in crate::member) fn check_release(consensus: &Consensus, connections: &Connections) -> Result<(), String> {
     Roster::check(consensus.raft().membership(), connections.own())
 }

@@ -1,5 +1,34 @@
 //! The members of the ensemble: bootstrap, joining, membership changes, removal, and upgrades of the feature level.
 //!
+//! # The problem
+//!
+//! Raft is safe because any two majorities share a voter that remembers its votes and entries. Operators break that
+//! assumption: they empty disks, reuse IDs, and leave old member lists in configuration files. An empty voter could
+//! elect a leader that lacks committed entries. Two empty voters of three could start a second ensemble.
+//!
+//! # The rule
+//!
+//! **The log defines the membership, and each member is one data folder.**
+//!
+//! - The configured list only starts an ensemble. Its *founders* first check that no listed member has data
+//!   ([`bootstrap`]). The first leader then logs the list with a random *ensemble number*, which distinguishes this
+//!   ensemble from others.
+//! - Operators know a member by its *ID*, and Raft by its *member number*. A new folder under an old ID gets a new
+//!   number ([`crate::numbering`], [`joining`]).
+//! - The leader makes one change at a time ([`changes`]). A change takes effect when it is appended, but a removed
+//!   member stops only after the commit ([`self::state`]).
+//! - The membership also carries the *feature level*: the formats and tables that all members support ([`levels`],
+//!   [`upgrade`]).
+//!
+//! # Example
+//!
+//! Member 3 of three loses its disk, and restarts with `membership.auto_join`. Its peers know number 3 with another
+//! folder, and refuse it. It asks the leader to join. After `membership.replace_after` without a message from the old
+//! member, the leader removes number 3. It then adds a learner with ID 3 and number `0x1_0003`, which catches up and
+//! becomes a voter. No vote or acknowledgement of the lost folder counts for the new one.
+//!
+//! # Dependencies
+//!
 //! This room may import `common`, `peers`, `apply` and `consensus`.
 
 mod bootstrap;
@@ -46,8 +75,8 @@ impl Cluster {
         }
     }
 
-    /// The first leader gives the ensemble its number. With that, who founded it stands in the log, and what the
-    /// configuration says of it later changes nothing.
+    /// Proposes the ensemble's number, if this member is the first leader. That entry also records the founders, so
+    /// later edits of the configured list have no effect.
     pub(super) fn found_ensemble(
         &mut self,
         environment: &Environment,
@@ -72,7 +101,7 @@ impl Cluster {
         consensus.step(Input::Reconfigure(tag, membership));
     }
 
-    /// What keeps this member from taking part, for people.
+    /// The reason why this member cannot take part in the ensemble, for the status.
     pub(super) fn obstacle(
         &self,
         environment: &Environment,
@@ -94,7 +123,7 @@ impl Cluster {
         }
     }
 
-    /// Whether this member is empty, and must leave a message of consensus unanswered for now.
+    /// Whether this member must ignore a Raft message, because it is empty and may have to join under a new number.
     pub(super) fn holds_back(
         &self,
         environment: &Environment,
@@ -107,7 +136,8 @@ impl Cluster {
             return false;
         }
         let asks_for_vote = matches!(message, Message::PreVote { .. } | Message::RequestVote { .. });
-        // A leader that never met the lost folder accepts this one. With its data, this member could not be replaced any more.
+        // A leader that never saw the lost folder accepts the new one. With that leader's data, this member could no
+        // longer ask to join. So it first waits for refusals from the other listed members.
         let listens = self.joining.listens(now) && !self.bootstrap.has_met_all_listed(environment);
         listens
             || (asks_for_vote
@@ -115,6 +145,7 @@ impl Cluster {
                     || self.bootstrap.delays_bootstrap(environment, consensus, machine, &self.state)))
     }
 
+    /// Decides a join request, and proposes the membership change that it needs.
     pub(super) fn answer_join(
         &mut self,
         environment: &mut Environment,
@@ -151,7 +182,7 @@ impl Cluster {
         answer
     }
 
-    /// This member decides no more: drops its changes and joins. The requests that wait in `upgrade` stay.
+    /// Drops the pending changes and joins. The requests that wait in `upgrade` stay.
     pub(super) fn leadership_ended(&mut self) {
         self.changes.leadership_ended();
         self.joining.leadership_ended();

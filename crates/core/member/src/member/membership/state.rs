@@ -1,7 +1,7 @@
 //! Membership as this member knows it: the list of its peers, and its own removal.
 //!
-//! Two memberships matter. The *newest* in the log decides who is spoken to, for it is in force as soon as it is
-//! appended; the *applied* one is what clients are shown, for it is certain.
+//! Two memberships matter. The *newest* in the log determines the connections, because it takes effect when it is
+//! appended. Clients see the *applied* one, because it is committed.
 
 use std::sync::Arc;
 
@@ -18,34 +18,34 @@ use crate::release::FeatureLevel;
 use crate::roster::{MemberRecord, Roster};
 use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, id_of, initial_revision, restored};
 
-/// A member that was removed goes on for so many heartbeats, so that what it says last arrives.
+/// The heartbeat intervals for which a removed member keeps running, so that its last messages arrive.
 const RETIRE_HEARTBEATS: u64 = 2;
-/// How often a member whose addresses are not as the ensemble knows them says so, in nanoseconds.
+/// The interval between two requests to update this member's addresses, in nanoseconds.
 const INTRODUCE_EVERY: u64 = 1_000 * crate::clock::MILLISECOND;
 
-/// What a member knows of who belongs.
+/// The newest and the applied membership, and this member's own position in them.
 ///
-/// Invariant: `members` is what `applied` says, and `roster` what `newest` says.
+/// Invariant: `members` is decoded from `applied`, and `roster` from `newest`.
 pub(in crate::member) struct MembershipState {
     newest: Membership,
-    /// The entry that `newest` is in force by: telling whether it is another takes no look at the members.
+    /// The entry that holds `newest`. Comparing this ID is cheaper than comparing memberships.
     newest_by: LogId,
     roster: Roster,
     applied: Membership,
-    /// The level that `applied` says.
+    /// The feature level of `applied`.
     level: FeatureLevel,
     members: Arc<Members>,
-    /// The connections have to hear of a change.
+    /// Whether a change has yet to be passed to the peer transport.
     untold: bool,
-    /// The ensemble's number that this process has proposed, and the number or mark before it.
+    /// The ensemble number that this process has proposed, and the placeholder before it (see [`initial_revision`]).
     proposed_identity: Option<(u64, u64)>,
-    /// When this member says next who it is, in nanoseconds; `None` once the ensemble knew it as it is.
+    /// The time of the next address update, in nanoseconds. `None` once the membership has matched the configuration.
     introduce_at: Option<u64>,
-    /// When this member stops because it belongs no more, in nanoseconds.
+    /// The time at which this member stops after its removal, in nanoseconds.
     retires_at: Option<u64>,
-    /// It was told that its number is that of a removed member.
+    /// Whether a peer has reported that this member's number belongs to a removed member.
     has_used_number: bool,
-    /// It takes no part in consensus until it is added under another number.
+    /// Whether this member stays out of consensus until it is added under another number.
     waits: bool,
 }
 
@@ -69,50 +69,52 @@ impl MembershipState {
         }
     }
 
-    /// Who belongs, for certain.
+    /// The members of the applied membership.
     pub(in crate::member) fn members(&self) -> Arc<Members> {
         self.members.clone()
     }
 
-    /// The ensemble's number, for certain; 0 before it has one.
+    /// The ensemble's number in the applied membership. 0 before the ensemble has one.
     pub(in crate::member) fn ensemble_id(&self) -> u64 {
         self.members.ensemble_id
     }
 
-    /// The membership that is certain.
+    /// The applied membership.
     pub(in crate::member) fn applied(&self) -> &Membership {
         &self.applied
     }
 
-    /// What all members understand and may use, for certain.
+    /// The applied feature level, which all members support and may use.
     pub(in crate::member) fn level(&self) -> &FeatureLevel {
         &self.level
     }
 
-    /// Whether this member waits to be added, under an id that a removed member had. Until it has a number of its own it takes no
-    /// part in consensus: its configuration may name it as a founder, and with another such member it would found a second
-    /// ensemble.
+    /// Whether this member waits to be added under the ID of an earlier member.
+    ///
+    /// It stays out of consensus until it has its own number. Its configuration may list it as a founder, and two such
+    /// members could bootstrap a second ensemble.
     pub(in crate::member) fn waits(&self) -> bool {
         self.waits
     }
 
-    /// This member's number is of no use to it.
+    /// Keeps this member out of consensus, because its number belongs to another data folder.
     pub(super) fn wait_for_number(&mut self) {
         self.waits = true;
     }
 
-    /// When this member stops because it belongs no more, in nanoseconds.
+    /// The time at which this member stops after its removal, in nanoseconds. `u64::MAX` if it is not removed.
     pub(in crate::member) fn retires_at(&self) -> u64 {
         self.retires_at.unwrap_or(u64::MAX)
     }
 
-    /// Whether a change of the membership is not through yet.
+    /// Whether a membership change is in the log, but not completely applied.
     pub(super) fn is_changing_members(&self, consensus: &Consensus) -> bool {
         let newest = consensus.raft().membership();
         newest.is_joint() || *newest != self.applied
     }
 
-    /// Whether this member would begin an empty ensemble. A restored one has no log entry either, but it has data.
+    /// Whether this member would bootstrap an empty ensemble. A restored member has no log entry either, but it has
+    /// data.
     pub(super) fn is_founder(&self, environment: &Environment, consensus: &Consensus, machine: &StateMachine) -> bool {
         self.is_empty(consensus, machine)
             && consensus.raft().membership().contains(environment.options.id)
@@ -133,8 +135,8 @@ impl MembershipState {
         identity
     }
 
-    /// Says what this member's configuration tells of it, if the ensemble knows it otherwise: addresses change when
-    /// machines move. Once it is known as it is, somebody else may change that.
+    /// Requests an update if this member's configured name, addresses or priority differ from the membership, as after
+    /// a move to another machine. The requests end at the first match, so an operator's later change stays.
     ///
     /// Returns the request to send to the leader.
     #[must_use]
@@ -147,7 +149,7 @@ impl MembershipState {
         if self.introduce_at.is_none_or(|due| now.nanoseconds < due) || consensus.soft_state().leader.is_none() {
             return None;
         }
-        // While the log is applied again, older memberships pass by.
+        // During a replay of the log, the applied membership may be outdated.
         if self.applied != self.newest {
             return None;
         }
@@ -159,7 +161,7 @@ impl MembershipState {
         }
         self.introduce_at = Some(now.nanoseconds.saturating_add(INTRODUCE_EVERY));
         let MemberAddress { name, peer, mut client, priority, .. } = own.clone();
-        // An empty address takes back a port that this member has no longer.
+        // An empty address removes a port that is no longer configured.
         for port in known.address.client.keys() {
             client.entry(port.clone()).or_default();
         }
@@ -168,7 +170,7 @@ impl MembershipState {
         Some(LeaderRequest::Change(update))
     }
 
-    /// From this entry on, this is who belongs, for certain.
+    /// Records an applied membership, and schedules this member's shutdown if it was removed.
     pub(in crate::member) fn membership_applied(
         &mut self,
         environment: &mut Environment,
@@ -178,7 +180,8 @@ impl MembershipState {
     ) {
         let id = environment.options.id;
         let roster = Roster::of(membership);
-        // A new member whose file lacks `join` begins with the file's list. Memberships from before its addition do not remove it.
+        // A new member without `join` starts with its configured list. Memberships from before its addition do not
+        // remove it.
         let belonged = self.applied.contains(id) && id.0 <= roster.last_id;
         self.applied = membership.clone();
         let level = std::mem::replace(&mut self.level, roster.level);
@@ -198,7 +201,7 @@ impl MembershipState {
         self.level_applied(environment, connections, &level);
     }
 
-    /// The membership changed for certain: perhaps the level did.
+    /// Stops this member if it does not support the applied level. Notes a higher version in the diary.
     fn level_applied(&self, environment: &mut Environment, connections: &Connections, before: &FeatureLevel) {
         let level = self.level().clone();
         if let Err(why) = level.check(connections.own()) {
@@ -213,10 +216,10 @@ impl MembershipState {
         }
     }
 
-    /// A peer knows that this member belongs no more.
+    /// Handles a peer's report that this member was removed.
     ///
-    /// A joining member names no ensemble by its number yet, so the peer may be of another one, such as a drill. That must not keep
-    /// it from following its leader.
+    /// A joining member has no ensemble number yet. So the peer may belong to another ensemble, such as a recovery
+    /// drill. That peer's report must not keep the member from following its leader.
     pub(in crate::member) fn expelled(
         &mut self,
         environment: &mut Environment,
@@ -228,7 +231,7 @@ impl MembershipState {
         let is_joining = environment.options.join && self.roster.identity == 0;
         let auto_join = environment.options.limits.auto_join;
         if consensus.is_blank() {
-            // Its folder is new, and only its id is that of a removed member: it waits until it is added.
+            // The folder is new, and only reuses the ID of a removed member. This member waits until it is added.
             self.waits |= auto_join || !is_joining;
             if !std::mem::replace(&mut self.has_used_number, true) && !auto_join {
                 let id = id_of(environment.options.id);
@@ -237,7 +240,7 @@ impl MembershipState {
             }
             return;
         }
-        // After a real removal, its connections close, and the peer says it again.
+        // After a real removal, all connections close, and the peer repeats its report.
         if is_joining && !connections.connected().is_empty() {
             return;
         }
@@ -248,7 +251,7 @@ impl MembershipState {
         }
     }
 
-    /// Stops a member that belongs no more, once its time has come.
+    /// Stops a removed member once its shutdown is due.
     ///
     /// Returns whether the member stops.
     #[must_use]
@@ -268,7 +271,7 @@ impl MembershipState {
         true
     }
 
-    /// Lets the connections hear of it when the membership changed.
+    /// Adopts Raft's newest membership, and passes any change to the peer transport.
     pub(in crate::member) fn follow_membership(
         &mut self,
         environment: &mut Environment,
@@ -290,13 +293,14 @@ impl MembershipState {
         environment.effects.peers = Some(self.peers(environment, set_aside_id));
     }
 
-    /// With whom this member is to be connected. That somebody was removed is said only for certain: the newest membership in
-    /// the log may never be committed, and whoever is told goes for good.
+    /// The peers to connect to. Only applied removals count: the newest membership may never commit, and a peer that is
+    /// reported as removed stops permanently.
     ///
     /// `set_aside_id` is the ensemble's number according to damaged log files, while the log is under repair.
     pub(in crate::member) fn peers(&self, environment: &Environment, set_aside_id: Option<u64>) -> Peers {
         let MembershipState { roster, applied, members, proposed_identity, .. } = self;
-        // If the founding entry is lost, the next leader picks another number. Its members would refuse this one for good.
+        // If the founding entry is lost, the next leader picks another number. The peers would then refuse this member
+        // permanently, so it withholds an uncommitted number.
         let uncommitted =
             proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
         let certain = Roster::of(applied);
@@ -310,12 +314,12 @@ impl MembershipState {
         }
     }
 
-    /// Everybody who belongs, or will, or still has to be told that he does not. A member that was told of no ensemble
-    /// yet knows those whom its configuration names.
+    /// The members of the newest and the applied membership. Without any membership, the configured members.
     fn known_members(&self, environment: &Environment) -> Vec<MemberAddress> {
         let MembershipState { newest, roster, applied, members, .. } = self;
         let mut ids = newest.members();
-        // The first greeting binds an empty folder to its number. If the addition were lost, the folder would hold data of no member.
+        // The first handshake binds an empty folder to its number. So a learner with a new number is contacted only
+        // after its addition is applied. If the addition were lost, the folder would belong to no member.
         ids.retain(|id| id.0 <= ID_MAX || newest.is_voter(*id));
         ids.extend(applied.members());
         if ids.is_empty() {
@@ -330,7 +334,7 @@ impl MembershipState {
     }
 }
 
-/// A peer looks for a new member at this member's address. Only an empty folder can become that member's.
+/// Handles a peer that expects the member `number` at this address. Only an empty folder can take that number.
 pub(in crate::member) fn numbered(environment: &mut Environment, consensus: &Consensus, number: NodeId) {
     if consensus.is_blank() && environment.effects.numbered.is_none() {
         let text = format!("the ensemble assigned member number {}: restarting with it", number.0);

@@ -1,9 +1,14 @@
-//! The ensemble's level (see [`crate::release`]): what is known of the others' releases, when a leader raises the level, and what
-//! waits until then. It may not know what is new in a level.
+//! Upgrades: the time at which a leader raises the feature level (see [`crate::release`]), and the requests that wait
+//! for it.
 //!
-//! A leader raises the level when people end an upgrade, when a client needs a table that is not in use yet, or when all members
-//! have understood the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle). Until then, each member can go
-//! back to the release before. A new ensemble has nothing to go back to, so it begins at the highest level of its founders.
+//! A leader raises the level in three cases:
+//!
+//! - An operator finishes the upgrade.
+//! - A client needs a table that is not in use yet.
+//! - All members have supported the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle).
+//!
+//! Until then, each member can be downgraded. A new ensemble needs no downgrade, so it begins at the highest level that
+//! all its founders support.
 //!
 //! Each rise brings all common tables into use, so that a quorum is enough for the first request of a protocol.
 
@@ -26,11 +31,11 @@ use crate::{Now, ProtocolId};
 
 /// Whether a protocol's requests can be decided.
 enum Availability {
-    /// All members have its tables, and use them.
+    /// The protocol's tables are in use.
     Now,
-    /// All members have its tables, and use them from the next level on.
+    /// All members have the tables. The request waits for the next level, or behind requests that do.
     Soon,
-    /// Not all members are known to have its tables.
+    /// Not all members are known to have the tables.
     No,
 }
 
@@ -39,14 +44,14 @@ enum Availability {
 pub(in crate::member) struct Upgrade {
     /// Requests to this leader that need tables which are not in use yet.
     waiting: Backlog,
-    /// The tables that they need.
+    /// The tables that the waiting requests need.
     wanted: BTreeSet<TableId>,
-    /// Since when this leader has seen that all members understand a higher level, in nanoseconds.
+    /// The start of the settle time for a higher level, in nanoseconds.
     ready_since: Option<u64>,
-    /// When a higher level is proposed at the earliest, in nanoseconds: the core may have refused the last proposal.
+    /// The earliest time of the next proposal, in nanoseconds. Raft may have refused the previous one.
     rise_at: u64,
-    /// When this leader compares the releases of all members next, in nanoseconds. A request that needs a new table
-    /// does not wait for that.
+    /// The time of the next comparison of all members' releases, in nanoseconds. A request that needs a new table
+    /// triggers the comparison at once.
     compare_at: u64,
     /// This member founded the ensemble before it knew the releases of all founders.
     awaits_founders: bool,
@@ -64,15 +69,15 @@ pub(in crate::member) enum Admission {
 }
 
 impl Upgrade {
-    /// This member leads no more. Returns the requests that waited.
+    /// Cancels the planned rise, and returns the waiting requests.
     pub(in crate::member) fn leadership_ended(&mut self) -> Backlog {
         self.ready_since = None;
         self.wanted.clear();
         std::mem::take(&mut self.waiting)
     }
 
-    /// The membership of a new ensemble, at the level that the founders understand. If the release of a connected one is not
-    /// known, the level rises when it is.
+    /// The membership of a new ensemble, at the level that the founders support. If a connected founder's release is
+    /// still unknown, the level rises later, without the settle time.
     pub(super) fn at_first_level(
         &mut self,
         environment: &Environment,
@@ -86,11 +91,11 @@ impl Upgrade {
         let Roster { level, version, .. } = Roster::of(&founded);
         let Some(common) = common.ok().filter(|common| *common != level) else { return founded };
         let raised = Roster::raised(&founded, &common, |id| Some(connections.release_of(environment, id)?.0));
-        // Both are one change.
+        // The founding and the rise count as one version of the roster.
         Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
     }
 
-    /// A request came to this leader: says whether it is to be decided now. If not, it waits or is declined.
+    /// Checks whether the level permits a request now. Otherwise the request is queued or declined.
     pub(in crate::member) fn admit(
         &mut self,
         environment: &Environment,
@@ -123,7 +128,7 @@ impl Upgrade {
         protocol: ProtocolId,
     ) -> Availability {
         let needed = environment.protocols.optional_tables(protocol);
-        // What came earlier goes first.
+        // A request for optional tables must not overtake the waiting ones.
         if needed.is_empty() || (needed.is_subset(&membership_state.level().tables) && self.waiting.is_empty()) {
             return Availability::Now;
         }

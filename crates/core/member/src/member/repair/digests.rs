@@ -1,10 +1,11 @@
-//! Hash check of the replicas: the leader sends the hash of its state after an entry, and each follower compares its own. After a
-//! mismatch, all members exchange their hashes. It may not know what is in the state.
+//! Hash check of the replicas. The leader sends a *digest*: the hash of its state after an entry. Each follower
+//! compares that hash with its own.
 //!
-//! Two hashes do not tell which is wrong. So a member that finds a difference asks all others about that one entry, and
-//! what a majority of the voters has counts as right, whoever leads. A leader that stands alone against a majority steps
-//! down. Without a majority nobody takes over anybody's state: a follower that differs stops serving and waits for another
-//! member to be heard. Only among two voters, where no majority can ever differ from one of them, the leader counts as right.
+//! A mismatch does not show which state is wrong. So the member opens a *dispute*: it requests all peers' hashes for
+//! that entry. The hash of a majority of the voters is correct, even against the leader, which then steps down.
+//!
+//! Without a majority, no state is replaced. A follower that differs from the leader stops serving, and waits for more
+//! hashes. Two voters can never outvote one of them, so there the leader counts as correct.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,23 +19,27 @@ use crate::member::membership::state::MembershipState;
 use crate::member::peers::Connections;
 use crate::{Now, PeerMessage};
 
-/// Own hashes that are remembered, one for each of the newest entries.
+/// The number of recent entries for which this member keeps its own hash.
 const REMEMBERED: usize = 4096;
-/// The leader's hashes that wait until their entry is applied here; the newest ones count.
+/// The number of the leader's hashes that may wait for their entry to be applied here. The oldest are dropped.
 const WAITING: usize = 64;
-/// After how long the leader says again what its state hashes to, though nothing was applied.
+/// The interval at which an idle leader repeats its digest, in nanoseconds.
 const TELL_AGAIN: u64 = 400 * MILLISECOND;
-/// For how long a difference waits for what others say, before a follower stops to serve and asks about a newer entry.
+/// The time that a dispute waits for hashes, in nanoseconds. A follower then stops serving, and may dispute a newer
+/// entry.
 const MISMATCH_TIMEOUT: u64 = 400 * MILLISECOND;
 
-/// A member's memory of hashes.
+/// The recent hashes, and the open dispute.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Digests {
+    /// This member's hash after each recent index, oldest first.
     own: VecDeque<(u64, u128)>,
+    /// The leader's hashes for entries that are not applied here yet, by index.
     waiting: BTreeMap<u64, (NodeId, u128)>,
     dispute: Option<HashMismatch>,
-    /// What this leader told last, and when (nanoseconds).
+    /// The index and hash that this leader sent last.
     told: (u64, u128),
+    /// The time of the last digest, in nanoseconds.
     told_at: u64,
     compared: u64,
 }
@@ -45,22 +50,22 @@ struct HashMismatch {
     index: u64,
     since: u64,
     own: u128,
-    /// What each of the others has.
+    /// The hash that each peer has reported.
     said: BTreeMap<NodeId, u128>,
 }
 
-/// How a dispute stands for the member that asks.
+/// The result of a dispute for this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HashVerdict {
-    /// A majority has what this member has.
+    /// A majority has this member's hash.
     Right,
-    /// A majority has this instead.
+    /// The correct state has this other hash.
     Wrong(u128),
-    /// Not enough members were heard, or no two agree.
+    /// No hash has a majority yet.
     Open,
 }
 
-/// Members applied the same entries and hold different rows, and this one is wrong.
+/// A mismatch between this member's hash and that of other members, after the same entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::member) struct Divergence {
     pub(in crate::member) index: u64,
@@ -69,7 +74,7 @@ pub(in crate::member) struct Divergence {
 }
 
 impl HashMismatch {
-    /// What `voters`, of which this member is one, know together.
+    /// Counts the hashes of the voters. `id` is this member.
     fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
         let said = self.said.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
@@ -112,7 +117,7 @@ pub(in crate::member) enum HashCheck {
 }
 
 impl Digests {
-    /// The state after entry `index` hashes to this here. Gives what the leader said of it, if it said so before.
+    /// Records this member's hash after entry `index`. Returns the leader's hash for that entry, if it arrived earlier.
     pub(in crate::member) fn applied(&mut self, index: u64, own: u128) -> Option<(NodeId, u128)> {
         if self.own.len() == REMEMBERED {
             self.own.pop_front();
@@ -122,13 +127,13 @@ impl Digests {
         std::mem::replace(&mut self.waiting, later).remove(&index)
     }
 
-    /// What the state hashed to here after an entry, unless that is too long ago or was covered by a snapshot.
+    /// This member's hash after an entry, unless the entry is too old or was skipped by a snapshot.
     fn remembered(&self, index: u64) -> Option<u128> {
         let position = self.own.binary_search_by_key(&index, |&(index, _)| index).ok()?;
         Some(self.own[position].1)
     }
 
-    /// The leader's hash after an entry that is not applied here yet.
+    /// Keeps the leader's hash until its entry is applied here.
     fn wait(&mut self, index: u64, from: NodeId, hash: u128) {
         self.waiting.insert(index, (from, hash));
         if self.waiting.len() > WAITING {
@@ -136,17 +141,17 @@ impl Digests {
         }
     }
 
-    /// A memory for another state, which remembers nothing of this one but the count.
+    /// Starts over for a replaced state, and keeps only the number of comparisons.
     pub(super) fn continued(before: &Digests) -> Digests {
         Digests { compared: before.compared, ..Digests::default() }
     }
 
-    /// How often hashes were compared.
+    /// The number of the leader's digests that this member has compared.
     pub(in crate::member) fn compared(&self) -> u64 {
         self.compared
     }
 
-    /// The leader's state after entry `index` hashes to this.
+    /// Compares the leader's digest with this member's hash, or keeps the digest until its entry is applied.
     pub(in crate::member) fn handle_digest(
         &mut self,
         environment: &mut Environment,
@@ -173,7 +178,7 @@ impl Digests {
         }
     }
 
-    /// A member that found a difference after entry `index` asks what this one has.
+    /// Responds to a peer's dispute with this member's hash. A mismatch opens a dispute here too.
     pub(in crate::member) fn handle_compare(
         &mut self,
         environment: &mut Environment,
@@ -189,7 +194,7 @@ impl Digests {
         if own != hash { self.dispute(environment, connections, now, claim, own) } else { HashCheck::Nothing }
     }
 
-    /// What another member has after an entry that this one asked about.
+    /// Records a peer's hash for the disputed entry.
     pub(in crate::member) fn handle_compared(&mut self, claim: Claim) -> HashCheck {
         let Claim { from, index, hash } = claim;
         if let Some(dispute) = self.dispute.as_mut().filter(|dispute| dispute.index == index) {
@@ -200,8 +205,8 @@ impl Digests {
         }
     }
 
-    /// Another member has other rows than this one after an entry: everybody is asked about it, unless all are being asked
-    /// about another one.
+    /// Opens a dispute about the claim's entry, unless a recent dispute is open. The claim counts if it concerns the
+    /// disputed entry.
     fn dispute(
         &mut self,
         environment: &mut Environment,
@@ -223,6 +228,7 @@ impl Digests {
         if known.is_none_or(|known| known == index) { self.handle_compared(claim) } else { HashCheck::Nothing }
     }
 
+    /// Closes the dispute if the collected hashes decide it.
     pub(in crate::member) fn judge(
         &mut self,
         environment: &Environment,
@@ -246,7 +252,7 @@ impl Digests {
         }
     }
 
-    /// A follower whose difference from the leader nobody could judge in time stops to serve.
+    /// Returns [`HashCheck::Suspect`] if a mismatch with the leader is undecided after [`MISMATCH_TIMEOUT`].
     pub(in crate::member) fn check_mismatch_timeout(&self, consensus: &Consensus, now: Now) -> HashCheck {
         let Some(dispute) = &self.dispute else { return HashCheck::Nothing };
         if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
@@ -262,7 +268,7 @@ impl Digests {
         }
     }
 
-    /// Says what this leader's state hashes to: once per tick if that has changed, and now and then if not.
+    /// Sends the leader's digest to all peers: at each tick if it has changed, and otherwise at a fixed interval.
     pub(in crate::member) fn send_digest(
         &mut self,
         environment: &mut Environment,
@@ -284,7 +290,7 @@ impl Digests {
         }
     }
 
-    /// What the state hashes to here after an entry; none if it cannot be said.
+    /// This member's hash after an entry. `None` if the hash is unknown, or if the state is being replaced.
     fn own_hash(&self, machine: &StateMachine, index: u64, replaces_state: bool) -> Option<u128> {
         match index {
             _ if replaces_state => None,
@@ -312,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_is_right_whoever_leads() {
+    fn the_majority_is_right_even_against_the_leader() {
         assert_eq!(judged(7, &[(2, 8), (3, 8)], 2, 3), HashVerdict::Wrong(8));
         assert_eq!(judged(7, &[(2, 8), (3, 8)], 1, 3), HashVerdict::Wrong(8));
         assert_eq!(judged(7, &[(2, 8), (3, 7)], 2, 3), HashVerdict::Right);
@@ -329,12 +335,12 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_vote_does_not_count() {
+    fn hashes_of_learners_do_not_count() {
         assert_eq!(judged(7, &[(2, 8), (4, 8), (5, 8)], 2, 3), HashVerdict::Open);
     }
 
     #[test]
-    fn what_is_too_long_ago_is_forgotten() {
+    fn old_hashes_are_forgotten() {
         let mut digests = Digests::default();
         digests.wait(3, NodeId(2), 33);
         for index in 1..=2 * REMEMBERED as u64 {

@@ -1,13 +1,26 @@
-//! Repair of a log that has lost acknowledged entries, while there is no leader to send them. It may not know files.
+//! Repair of a log that has lost acknowledged entries, while there is no leader to send them.
 //!
-//! The member asks each peer for its inventory: the ids of its entries, and its newest snapshot. Then it extends its log step by
-//! step. It takes the next entries from its own damaged files if they are intact there, and else from any peer. If no peer has
-//! them, it asks for a snapshot that covers them. `raft::repair` says why that is safe.
+//! # The problem
 //!
-//! Example: m1 has lost entry 5, m2 entry 6, and m3 entry 7. m1 gets entry 5 from m2 and reads the rest from its own files. So do
-//! the others. Each is then as before the damage, and they elect a leader.
+//! A member with a damaged log must not campaign, because it may lack committed entries. If all members are damaged, no
+//! leader can be elected, even if each entry survives on some disk.
 //!
-//! Invariant: **one step is under way at a time, and begins when the step before is durable.** So a repair needs little memory.
+//! # The rule
+//!
+//! **The member rebuilds its own former log from any intact copies.** `raft::repair` explains why that is safe.
+//!
+//! The member asks each peer for its *inventory*: its newest snapshot, and its entries as *spans*, which are runs
+//! within one term. Then it extends its log step by step. It prefers intact entries from its own damaged files, which
+//! the start has *set aside*. Otherwise it asks a peer for the entries, or for a snapshot that covers them. If no
+//! connected member has either, the status reports the loss.
+//!
+//! Only one step is under way at a time, and it begins when the previous one is durable. So a repair needs little
+//! memory.
+//!
+//! # Example
+//!
+//! m1 has lost entry 5, m2 entry 6, and m3 entry 7. m1 gets entry 5 from m2, and reads the rest from its own files. The
+//! others do likewise. Each log is then complete again, and the members elect a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,32 +41,34 @@ const ANSWER_TIMEOUT: u64 = 5_000 * MILLISECOND;
 /// An inventory names at most this many spans. A log has one for each term, and one more for each hole.
 const SPANS_MAX: usize = 4096;
 
-/// Both sides of a repair.
+/// The repair of this member's log, and the reads for the repairs of its peers.
 #[derive(Default)]
 pub(in crate::member) struct LogRepair {
     /// The intact entries in this member's damaged files.
     set_aside: Spans,
-    /// The number of the ensemble by those files. Without it, peers that do not know this member yet would refuse it.
+    /// The ensemble's number according to the damaged files. Without it, peers that do not know this member yet would
+    /// refuse the connection.
     ensemble_id: Option<u64>,
     inventories: BTreeMap<NodeId, Inventory>,
     /// The entries of `set_aside` and of all inventories.
     known: Spans,
     inventory_due: u64,
     step: Option<Step>,
-    /// When a peer is asked for its snapshot again, and the peer that was asked last.
+    /// The time of the next snapshot request, in nanoseconds, and the peer that got the last one.
     snapshot_due: (u64, Option<NodeId>),
-    /// Since when no member has the next entry, in nanoseconds, and the entries that none has.
+    /// The time since which no source has the next entry, in nanoseconds, and the loss once it is reported.
     stuck: Option<(u64, Option<DataLoss>)>,
     /// The peers for which this member reads its disk.
     reading_for: BTreeSet<NodeId>,
 }
 
-/// Entries that were asked for.
+/// A pending request for entries.
 #[derive(Clone, Copy)]
 struct Step {
     /// A peer, or this member.
     source: NodeId,
     span: Span,
+    /// The deadline for a peer's response, in nanoseconds.
     until: u64,
 }
 
@@ -77,12 +92,14 @@ impl LogRepair {
         }
     }
 
+    /// Recomputes `known`.
     fn merge(&mut self) {
         self.known = self.set_aside.clone();
         self.known.extend(self.inventories.values().flat_map(|inventory| inventory.spans.as_slice()).copied());
     }
 
-    /// A source has not given its entries, so the next one gets its turn. A peer names them again in its next inventory.
+    /// Stops using a source for the entries that it failed to deliver. A peer may offer them again in its next
+    /// inventory.
     fn give_up(&mut self, step: Step) {
         match self.inventories.get_mut(&step.source) {
             Some(inventory) => inventory.spans.remove(step.span.first()),
@@ -110,7 +127,7 @@ impl LogRepair {
             }
             return;
         };
-        // A disk may be slow, but it answers.
+        // Only peers time out. A read of the local disk may be slow, but always ends.
         if let Some(late) =
             self.step.take_if(|step| step.until <= now.nanoseconds && step.source != environment.options.id)
         {
@@ -147,7 +164,8 @@ impl LogRepair {
         }
     }
 
-    /// False if no member has the first entry.
+    /// Requests the start of `span`, preferably from this member's files. Returns `false` if no source has its first
+    /// entry.
     fn ask_for_entries(&mut self, environment: &mut Environment, now: Now, mut span: Span) -> bool {
         let own = environment.options.id;
         let first = span.first();
@@ -176,7 +194,7 @@ impl LogRepair {
         true
     }
 
-    /// Asks the peers in turn whose snapshot reaches beyond `end`. False if there is none.
+    /// Requests a snapshot beyond `end`, rotating among the peers that have one. Returns `false` if no peer has one.
     fn ask_for_snapshot(&mut self, environment: &mut Environment, transfers: &Transfers, now: Now, end: Index) -> bool {
         let is_receiving = transfers.is_receiving();
         let (due, asked) = self.snapshot_due;
@@ -189,7 +207,7 @@ impl LogRepair {
         true
     }
 
-    /// Names the lost entries, once the peers have had the time to connect and to answer.
+    /// Reports the lost entries, once the peers have had time to connect and respond.
     fn note_stuck(&mut self, environment: &mut Environment, now: Now, first: Index, last: Index) {
         let LogRepair { stuck, known, .. } = self;
         let (since, named) = stuck.get_or_insert((now.nanoseconds, None));
@@ -204,7 +222,7 @@ impl LogRepair {
         }
     }
 
-    /// A source has answered, without entries if it cannot read them.
+    /// Appends the entries of a source's response. `entries` is empty if the source could not read them.
     fn take_entries(&mut self, consensus: &mut Consensus, source: NodeId, first: LogId, entries: Entries<Batch>) {
         let Some(step) = self.step.take_if(|step| (step.source, step.span.first()) == (source, first)) else {
             return;
@@ -227,7 +245,8 @@ impl LogRepair {
     ) {
         match message {
             RepairMessage::WantInventory => {
-                // A snapshot has a connection of its own. So the peer checks its commits before it learns of that snapshot.
+                // A snapshot has its own connection, and could overtake the term starts. So they precede the inventory,
+                // and the peer checks for a conflict before it requests the snapshot.
                 if snapshot > Index::ZERO {
                     consensus.send_term_starts(environment, connections, from);
                 }
@@ -252,6 +271,7 @@ impl LogRepair {
         Inventory { snapshot, spans: newest.iter().copied().collect() }
     }
 
+    /// Serves a peer's request for entries from memory, from the log on disk, or from the damaged files.
     fn read_for_peer(
         &mut self,
         environment: &mut Environment,
@@ -284,7 +304,7 @@ impl LogRepair {
         environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::Entries { first, entries })));
     }
 
-    /// A read for the repair of the log of `member` has ended, without entries if it failed.
+    /// Handles a finished read for the log repair of `member`. `entries` is empty if the read failed.
     pub(in crate::member) fn fetched_for_log_repair(
         &mut self,
         environment: &mut Environment,
@@ -302,7 +322,7 @@ impl LogRepair {
     }
 }
 
-/// The first entries, up to a weight. The first one always fits.
+/// The leading entries that fit `most` bytes. The first entry is always included.
 fn first_entries<'a>(entries: impl Iterator<Item = &'a Entry<Batch>>, most: usize) -> Entries<Batch> {
     let mut weight = 0;
     let fitting = entries.enumerate().take_while(|(position, entry)| {

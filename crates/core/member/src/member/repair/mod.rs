@@ -1,4 +1,13 @@
-//! The hash check of the replicas, the repair of a state that fails it, and the repair of a damaged log.
+//! Detection and repair of damaged replicas.
+//!
+//! Raft assumes that disks keep their entries, and that equal logs give equal states. Hardware faults and bugs break
+//! both assumptions. The rule is that a member repairs itself only from a copy that is known to be correct.
+//!
+//! - [`digests`] compares hashes to find a state that differs from the majority's.
+//! - [`state_repair`] replaces such a state with a snapshot, and replays the log on it.
+//! - [`log_repair`] restores lost entries from other copies when there is no leader.
+//!
+//! The two repairs each open with an example.
 //!
 //! This room may import `common`, `peers`, `apply`, `consensus`, `membership`, `storage` and `health`.
 

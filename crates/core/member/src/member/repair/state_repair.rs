@@ -1,16 +1,29 @@
-//! Repair of a diverged state: the member stops serving, gets the leader's snapshot, replays its own log on it, and serves again.
-//! If it leads, it stops deciding at once and hands leadership on first.
+//! Repair of a state that differs from the other members' states.
 //!
-//! Its log is sound: entries carry checksums of their own. So it goes on to vote and to acknowledge entries, and only what
-//! it made of them is thrown away. It campaigns only if nobody else does for long: it could not decide anything.
+//! # The problem
 //!
-//! As long as nobody can say which of two members is wrong, the follower only stops serving: it goes on to apply entries,
-//! so that its hash can be compared again, and takes over nothing. `digests` says who is wrong.
+//! A bug or a memory fault can give members different rows after the same entries. Raft compares only logs, so such a
+//! member would serve wrong data indefinitely.
 //!
-//! A member whose memory changed rows finds that out by itself, and its disk knows them: it goes on from its own snapshot, with its
-//! log on top, and asks its leader only if that does not help. That way a member alone heals as well.
+//! # The rule
 //!
-//! It may not know files or sockets.
+//! **A member with a suspect state stops serving, but replaces the state only when it is known to be wrong.**
+//!
+//! - *Suspect*: the hash differs from the leader's, and no majority has decided (see `digests`). The follower keeps
+//!   applying entries, so that its hash can be compared again.
+//! - *Diverged*: the hash check has decided against this member. It gets the leader's snapshot, and replays its own log
+//!   on it.
+//! - *Decayed*: the member finds by itself that rows changed in its memory. It replays the log on its own snapshot, and
+//!   asks the leader only if that fails. So a single member can be repaired too.
+//!
+//! The log stays valid, because entries have their own checksums. So the member keeps voting and acknowledging entries.
+//! But it cannot decide requests: as leader it transfers the leadership, and as follower it rarely campaigns.
+//!
+//! # Example
+//!
+//! After entry 90, m1 and m2 have one hash, and m3 has another. m3 stops serving, and receives the leader's snapshot of
+//! entry 80. Meanwhile it has applied entry 100. It replays entries 81 to 100 on the snapshot, replaces its state with
+//! the result, and serves again.
 
 use raft::{Body, Entries, Fetch, Index, NodeId, Reader};
 use state::State;
@@ -27,47 +40,48 @@ use crate::member::storage::disk_budget::Disks;
 use crate::member::storage::snapshots::SnapshotPlan;
 use crate::{Batch, DiaryKind, Now, PeerMessage};
 
-/// After how long the leader is asked again: sending a state takes a while, and none may have come of it.
+/// The delay before the leader's snapshot is requested again, in nanoseconds. A transfer takes time, and may fail.
 const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
-/// How often leadership is offered to the others by a member that cannot use it: none of them may be able to take it yet.
+/// The interval between leadership transfers during a repair, in nanoseconds. No peer may be ready to lead yet.
 const HAND_ON_EVERY: u64 = 100 * MILLISECOND;
-/// One in so many election timeouts it campaigns after all.
+/// A member under repair still campaigns once in this number of election timeouts.
 const CAMPAIGN_AT: u32 = 8;
 
-/// Why the only voter stops when it cannot repair itself.
+/// The fatal error of a single voter that cannot repair itself.
 const NO_COPY: &str =
     "data changed in RAM, and no other voter has a copy: restart this member, which reads its data from the disk";
 
-/// How far a member is with getting another state.
+/// The progress of the repair of this member's state.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct StateRepair {
-    /// Since when it does not serve, in nanoseconds; none while all is well.
+    /// The time at which this member stopped serving, in nanoseconds. `None` without a repair.
     since: Option<u64>,
-    /// It is certain that this member is wrong.
+    /// Whether the state is known to be wrong, and not merely suspect.
     certain: bool,
+    /// The time of the next request for the leader's snapshot, in nanoseconds.
     ask_at: u64,
-    /// When leadership, if this member was given it, is handed on next: in nanoseconds awake.
+    /// The earliest time of the next leadership transfer, in nanoseconds of the awake clock.
     hand_on_at: u64,
-    /// How often it was handed on since this member started.
+    /// The number of attempted leadership transfers since this member started.
     handed_on: usize,
-    /// Election timeouts that it let pass.
+    /// The number of election timeouts during repairs.
     passed: u32,
-    /// How often it was healed since it started.
+    /// The number of completed repairs since this member started.
     healed: u64,
-    /// The right state, on its way to the entry that this member has applied.
+    /// The replacement state, while the log is replayed on it.
     received: Option<Received>,
-    /// Entries for that state are being read from the disk.
+    /// Whether entries for the replay are being read from the disk.
     is_fetching: bool,
     /// Bytes of the log that were applied to received states.
     replayed: u64,
 }
 
-/// The state of a snapshot that is to take the place of this member's own.
+/// A snapshot's state that will replace this member's state.
 #[derive(Clone, Debug)]
 struct Received {
-    /// Where its snapshot stands.
+    /// The last index that the snapshot covers.
     taken_at: Index,
-    /// The last entry that is applied to it.
+    /// The last index that is applied to `state`.
     reached: Index,
     /// The next entries, if they came from the disk.
     fetched: Entries<Batch>,
@@ -79,9 +93,11 @@ impl StateRepair {
         self.since.is_some()
     }
 
-    /// Whether a leader without a state hands on now, and to which of the others: to whoever is best placed at first (`None`
-    /// inside), then to each in turn, for that one may be without a state as well and hand it back. Not at every occasion:
-    /// each refusal would be one more.
+    /// Returns the target of a leadership transfer, if one is due. Attempts are spaced out, because each refusal would
+    /// trigger the next one.
+    ///
+    /// The first attempt lets Raft choose (`Some(None)`). Later attempts rotate through `others`, because Raft's choice
+    /// may be under repair too and return the leadership.
     fn hands_on(&mut self, awake: u64, others: &[NodeId]) -> Option<Option<NodeId>> {
         if awake < self.hand_on_at || others.is_empty() {
             return None;
@@ -92,8 +108,8 @@ impl StateRepair {
         Some(turn.map(|turn| others[turn]))
     }
 
-    /// Whether to let an election timeout pass. Others should lead, but if this member's log is ahead of theirs they never
-    /// can: then it campaigns late, gives them what they lack, and hands leadership on.
+    /// Whether to skip an election timeout. Another member should lead, but none can win if this member's log is ahead.
+    /// So this member campaigns late, replicates its log, and transfers the leadership.
     pub(in crate::member) fn lets_pass(&mut self) -> bool {
         if self.since.is_none() {
             return false;
@@ -102,7 +118,7 @@ impl StateRepair {
         !self.passed.is_multiple_of(CAMPAIGN_AT)
     }
 
-    /// Whether its state is given up, and another one is to take its place.
+    /// Whether the state is known to be wrong, and awaits its replacement.
     pub(in crate::member) fn replaces_state(&self) -> bool {
         self.since.is_some() && self.certain
     }
@@ -115,8 +131,7 @@ impl StateRepair {
         self.replayed
     }
 
-    /// This member's rows are not those of the others, and it is this one that is wrong: whatever it would answer from now
-    /// on could be wrong too.
+    /// Notes that the hash check has found this member's state wrong, and saves a copy of that state.
     ///
     /// Returns whether the caller must give up the state.
     #[must_use]
@@ -141,7 +156,7 @@ impl StateRepair {
                  serving and is repaired from the leader"
             ),
         );
-        // Nothing proves that the memory is at fault. This state may hold writes that an old copy has made the others forget.
+        // The majority may have lost writes by a start from an old data folder. This state may be their only copy.
         let alone = disks.budget().is_tight;
         let meta = consensus.raft().meta_at(machine.applied());
         environment.effects.keep_diverged =
@@ -149,7 +164,7 @@ impl StateRepair {
         true
     }
 
-    /// Rows of this member changed in its memory, and its hash does not show it: nobody else can notice.
+    /// Notes that rows changed in this member's memory. The running hash does not show that, so no peer can detect it.
     ///
     /// If the caller must give up the state, returns the time at which to ask the leader, in nanoseconds.
     #[must_use]
@@ -168,7 +183,7 @@ impl StateRepair {
             "memory error: data changed in RAM. The member stops serving and is repaired from its disk or the leader. Test \
                  this machine's memory".to_string(),
         );
-        // Its own disk helps if the log goes on from its newest snapshot.
+        // A local repair needs a log that continues from the newest snapshot.
         let helps_itself = snapshots.newest_index().unwrap_or_default() >= consensus.raft().positions().base.index;
         if !helps_itself && consensus.is_only_voter(environment) {
             environment.fail(DiaryKind::Fatal, NO_COPY.to_owned());
@@ -177,8 +192,10 @@ impl StateRepair {
         Some(now.nanoseconds.saturating_add(if helps_itself { ASK_AGAIN } else { 0 }))
     }
 
-    /// The snapshot that showed a memory error has ended, so the disk has given back all that it could. If the log does not
-    /// go on from there, only a leader can help.
+    /// Checks whether the local repair can still succeed, after a failed snapshot or a failed read.
+    ///
+    /// The snapshot task that finds a memory error delivers the state from the disk before it fails. If the log
+    /// continues from no received state, only the leader can help.
     pub(in crate::member) fn check_repair_from_disk(
         &mut self,
         environment: &mut Environment,
@@ -195,7 +212,7 @@ impl StateRepair {
         self.ask_at = now.nanoseconds;
     }
 
-    /// This member's rows are not the leader's, and too few members were heard to say who is wrong.
+    /// Notes that this member's state differs from the leader's, and that no majority has decided which one is wrong.
     ///
     /// Returns whether the caller must stop serving.
     #[must_use]
@@ -227,7 +244,7 @@ impl StateRepair {
         self.ask_at = ask_at;
     }
 
-    /// This member's rows are those of the others: if it was in doubt, it is not any more.
+    /// Ends the suspicion of a state that has passed the hash check.
     ///
     /// Returns whether the member starts to serve again.
     #[must_use]
@@ -244,7 +261,7 @@ impl StateRepair {
         true
     }
 
-    /// Elected at another's wish while its state is being replaced: it hands leadership on, and decides nothing meanwhile.
+    /// Tries to transfer the leadership, because a member under repair cannot decide requests.
     pub(in crate::member) fn hand_leadership_on(&mut self, environment: &Environment, consensus: &mut Consensus) {
         assert!(self.is_under_way(), "only a repair causes this transfer");
         let voters = consensus.raft().membership().all_voters().into_iter();
@@ -271,7 +288,7 @@ impl StateRepair {
             return;
         }
         self.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
-        // A recent state, because the log on this disk may be unreadable.
+        // The snapshot must reach the entries in memory, because the log on this disk may be unreadable.
         let above = consensus.raft().held_from().min(machine.applied());
         environment.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
@@ -287,8 +304,7 @@ impl StateRepair {
         before.map(|received| received.state)
     }
 
-    /// Puts the entries that were applied already on top of a received state, as many as one turn should. Once it has all of them
-    /// it takes the place of this member's own.
+    /// Replays one turn's share of the log on the received state, up to this member's applied index.
     ///
     /// Returns the finished state, with the index of the snapshot that it comes from.
     #[must_use]
@@ -299,7 +315,7 @@ impl StateRepair {
         machine: &StateMachine,
     ) -> Option<(Index, State)> {
         let mut received = self.received.take()?;
-        // If the log begins behind the state a newer one is needed, and asked for in time.
+        // If the log does not continue from the received state, a later request fetches a newer snapshot.
         if received.reached < consensus.raft().positions().base.index
             || !self.replay_on(environment, consensus, machine, &mut received)
         {
@@ -325,7 +341,7 @@ impl StateRepair {
         None
     }
 
-    /// Applies the next entries that are in memory. False if one of them does not fit.
+    /// Applies the next entries that are in memory. Returns `false` if one of them fails to apply.
     fn replay_on(
         &mut self,
         environment: &Environment,
@@ -350,14 +366,14 @@ impl StateRepair {
             count += 1;
         }
         *fetched = fetched.part(fetched.len().min(count)..);
-        // Otherwise the state would keep every old row of the whole log.
+        // Free compacted history, or the state would keep every old row of the whole log.
         let added = usize::try_from(state.history_steps().saturating_sub(steps)).unwrap_or(usize::MAX);
         state.reclaim(added.saturating_mul(2).max(environment.options.limits.deleted_per_turn));
         self.replayed += weight as u64;
         true
     }
 
-    /// A read for the received state has ended; without entries if it failed.
+    /// Handles a finished read for the replay. `entries` is empty if the read failed.
     pub(in crate::member) fn fetched_for_repair(
         &mut self,
         environment: &mut Environment,

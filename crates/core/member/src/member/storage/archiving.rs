@@ -1,4 +1,4 @@
-//! Status of the continuous backup, for people only. It may not know where it is kept.
+//! The status of the continuous backup, which a task outside the member writes.
 
 use crate::member::common::environment::Environment;
 use crate::member::common::event::Archived;
@@ -12,7 +12,7 @@ pub(in crate::member) struct Backup {
 
 /// The result of looking for an earlier ensemble's backup in the store.
 pub(in crate::member) struct BackupCheck {
-    /// Why no new ensemble may be bootstrapped. `None`: the store holds no backup.
+    /// The reason why no new ensemble may be bootstrapped. `None` if the store holds no backup.
     pub(in crate::member) obstacle: Option<String>,
 }
 
@@ -55,7 +55,7 @@ impl Backup {
             Archived::Failed { why } => {
                 status.failures += 1;
                 let line = format!("backup failed: {why}");
-                // Once, and not at every attempt.
+                // The diary gets only the first of consecutive failures.
                 status.failing.replace(why).is_none().then_some(line)
             }
         };

@@ -1,8 +1,8 @@
-//! A member that catches up by a snapshot while writes go on: the log that the leader keeps for it, and the requests that it
-//! refuses meanwhile. It may not know files or connections.
+//! Catch-up by snapshot: the log that the leader keeps for a lagging member, and the requests that the lagging member
+//! refuses meanwhile.
 //!
-//! Invariant: **the log goes on from a snapshot that is being sent.** Otherwise the member needs the next snapshot when this one
-//! has arrived, and so on for as long as clients write. The leader postpones the compaction of its log for up to
+//! Invariant: **the log continues from a snapshot that is being sent.** Otherwise the member would need another
+//! snapshot after each transfer, for as long as clients write. The leader postpones log compaction for up to
 //! [`Limits::catch_up_log_bytes`](crate::Limits::catch_up_log_bytes), and not at all on a full or damaged disk.
 
 use std::collections::BTreeSet;
@@ -20,34 +20,37 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{DiaryKind, Now};
 
-/// Requests wait for a snapshot that arrives within this time, in nanoseconds. During a longer transfer they are refused.
+/// Requests wait for a snapshot that arrives within this time, in nanoseconds. During a longer transfer they are
+/// refused.
 const SHORT_TRANSFER: u64 = 1_000 * MILLISECOND;
 
 /// Bytes by which the log may grow while a compaction waits for the continuous backup.
 const BACKUP_LAG_BYTES: u64 = 64 << 20;
 
-/// Who catches up with whom.
+/// The state of catch-up, both as sender and as receiver.
 #[derive(Default)]
 pub(in crate::member) struct CatchUp {
-    /// Members to which this leader sent a snapshot or entries from its disk, and which may still need the log behind those.
+    /// Members to which this leader sent a snapshot or entries from its disk, and which may still need the later
+    /// entries.
     followers: BTreeSet<NodeId>,
-    /// The compaction that waits for them.
+    /// The compaction that waits for these followers, or for the continuous backup.
     postponed: Option<Postponed>,
     /// The snapshot that this member receives.
     receiving: Option<Receiving>,
 }
 
 struct Postponed {
-    /// Up to where the log is to go.
+    /// The snapshot up to which the log will be compacted.
     covered: SnapshotMeta,
     /// Bytes of the log that were applied since the first compaction was postponed.
     applied_bytes: u64,
 }
 
 struct Receiving {
-    /// The last entry that was applied when it began. A member that applies more does not wait for it.
+    /// The applied index at the start of the transfer. If that index advances, the member does not depend on the
+    /// snapshot.
     applied: Index,
-    /// From when on the transfer counts as long, in nanoseconds. `None`: it does.
+    /// The time from which the transfer counts as long, in nanoseconds. `None` once it is long.
     long_from: Option<u64>,
 }
 
@@ -56,19 +59,19 @@ impl CatchUp {
         self.followers.insert(follower);
     }
 
-    /// An entry of so many bytes was applied.
+    /// Counts the bytes of an applied entry against the limit of the postponed compaction.
     pub(in crate::member) fn applied(&mut self, bytes: usize) {
         if let Some(postponed) = &mut self.postponed {
             postponed.applied_bytes += bytes as u64;
         }
     }
 
-    /// The snapshot up to which the log was to go may be gone.
+    /// Cancels the postponed compaction, because its snapshot may be lost.
     pub(super) fn cancel_compaction(&mut self) {
         self.postponed = None;
     }
 
-    /// Has the newest snapshot sent to a member.
+    /// Starts to send the newest snapshot to a member, and keeps the log that follows it.
     pub(super) fn send_snapshot(
         &mut self,
         environment: &mut Environment,
@@ -100,7 +103,7 @@ impl CatchUp {
         self.postponed = Some(Postponed { covered, applied_bytes });
     }
 
-    /// Compacts the log up to this snapshot, also if a member needs that part.
+    /// Compacts the log up to this snapshot, even if a member needs that part.
     pub(super) fn compact_now(&mut self, consensus: &mut Consensus, covered: SnapshotMeta) {
         self.postponed = None;
         consensus.step(Input::Compact(covered));
@@ -113,6 +116,7 @@ impl CatchUp {
         }
     }
 
+    /// Runs the postponed compaction once the entries are unneeded, the limit is reached, or the disk is full.
     pub(super) fn compact_postponed(
         &mut self,
         environment: &mut Environment,
@@ -127,7 +131,7 @@ impl CatchUp {
         let lacks = |id: &NodeId| peers.get(id).is_some_and(|peer| peer.matched < covered.last.index);
         let limit = environment.options.limits.catch_up_log_bytes;
         let is_too_much = *applied_bytes >= limit;
-        // A transfer goes on after a broken connection.
+        // A transfer resumes after a broken connection.
         let is_there = |id: &NodeId| connections.is_connected(*id) || transfers.is_sending_to(*id);
         let needing: BTreeSet<NodeId> = self.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
         let is_unsaved = backup.status().is_some_and(|backup| backup.reached < covered.last.index.0);
@@ -148,7 +152,7 @@ impl CatchUp {
         self.compact_now(consensus, covered);
     }
 
-    /// Notes how a snapshot gets on that this member receives.
+    /// Records the progress of an incoming snapshot.
     pub(in crate::member) fn snapshot_arrives(
         &mut self,
         environment: &Environment,

@@ -1,8 +1,9 @@
-//! Budget of a small disk: less history, and earlier snapshots, so that only live data can fill it. It may not know files.
+//! The budget of a small disk: less history and earlier snapshots, so that only live data can fill the disk.
 //!
-//! The *room* of a member is its own files and the free space. Three snapshots of the live data, the log's reserve and two segments
-//! come first. History and log share the rest. Every snapshot holds the history, so the leader keeps only as much as the smallest
-//! disk of a voter takes. `disk_space` has the rules for a disk that is full all the same.
+//! In this file, a member's *room* is the size of its own files plus the free space. Three snapshots of the live data,
+//! the log's reserve and two segments come first. History and log share the *rest*. Every snapshot holds the history,
+//! so the leader keeps only as much as fits the smallest disk of a voter. `disk_space` handles a disk that fills up
+//! anyway.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,41 +20,43 @@ use crate::member::peers::Connections;
 use crate::release::HISTORY_ROOM_VERSION;
 use crate::{DiaryKind, DiskUsage, Limits, PeerMessage};
 
-/// The largest room of this many measurements counts. A file that is just removed is in neither sum, and a compaction is for good.
+/// The number of recent measurements whose largest room counts. A file under deletion counts as neither used nor free,
+/// and one low measurement must not discard history permanently.
 const MEASUREMENTS: usize = 16;
-/// The history's part of the rest. Three snapshots hold it, and the log grows while they are written. What is beyond four times
-/// `limits.snapshot_log_bytes` counts twice.
+/// The history gets the rest divided by this number: three snapshots hold it, and the log grows while they are written.
+/// The part of the rest above four times `limits.snapshot_log_bytes` counts twice.
 const HISTORY_PART: u64 = 12;
-/// The part of the rest that is logged between two snapshots. The log reaches back over two of these.
+/// The log between two snapshots gets the rest divided by this number. The disk holds two such intervals.
 const LOG_PART: u64 = 8;
 /// The history that stays while writes are refused for lack of space.
 const LAST_HISTORY_BYTES: u64 = 64 << 10;
 
-/// What this member knows of the sizes of the disks.
+/// This member's disk budget, and the history budgets of its peers.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Disks {
     usage: Option<DiskUsage>,
     budget: Budget,
-    /// The newest last.
+    /// The recent measurements of the room, in bytes, newest last.
     rooms: VecDeque<u64>,
-    /// [`Budget::history_bytes`] of the connected members that have told it.
+    /// [`Budget::history_bytes`] of the connected peers that have reported it.
     peers: BTreeMap<NodeId, u64>,
-    /// The disk has been small for the history since the start, so the peers hear of each measurement.
+    /// Whether the history budget has ever been small. From then on, each measurement is sent to the peers.
     is_small: bool,
-    /// The diary has told that the disk limits the history.
+    /// Whether the diary has noted that the disk limits the history.
     is_noted: bool,
 }
 
-/// What one disk allows.
+/// The limits that follow from the size of one disk.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::member) struct Budget {
-    /// Of all protocols together.
+    /// The limit of the history of all protocols together.
     history_bytes: u64,
-    /// Between two snapshots.
+    /// The limit of the log between two snapshots.
     pub(in crate::member) log_bytes: u64,
     /// The disk is too small to keep the snapshot before the newest.
     pub(in crate::member) keeps_one_snapshot: bool,
-    /// The log can grow only a little, so all of it goes that a snapshot covers and no member catches up from.
+    /// The log can grow only a little. So it is compacted up to the newest snapshot, once no member needs those
+    /// entries.
     pub(in crate::member) is_tight: bool,
 }
 
@@ -94,6 +97,7 @@ impl Disks {
         self.budget
     }
 
+    /// Recomputes the budget from a measurement, and reports a small budget to the peers.
     pub(in crate::member) fn disk_measured(
         &mut self,
         environment: &mut Environment,
@@ -130,7 +134,7 @@ impl Disks {
         }
     }
 
-    /// A peer's own report. It holds until the next one, or until the connection is lost.
+    /// Records a peer's history budget, which is valid until its next report or its disconnection.
     pub(in crate::member) fn peer_measured(&mut self, connections: &Connections, peer: NodeId, history_bytes: u64) {
         if connections.is_connected(peer) {
             self.peers.insert(peer, history_bytes);
@@ -142,7 +146,7 @@ impl Disks {
         self.peers.remove(&peer);
     }
 
-    /// Bytes of history of all protocols that the disks of all voters take. No write needs a learner.
+    /// The bytes of history that fit the disks of all voters. Learners do not count, because no commit needs them.
     pub(in crate::member) fn room_for_history(
         &self,
         environment: &Environment,
@@ -181,7 +185,7 @@ impl Disks {
     }
 }
 
-/// The history that stays while writes go on: a client reads, and then watches from that revision.
+/// The minimum history while writes continue. A client must be able to read, and then watch from that revision.
 fn least_history_bytes(limits: &Limits) -> u64 {
     limits.segment_bytes / 16
 }

@@ -1,18 +1,19 @@
-//! Operation of a member with a full disk. Its log goes on in segments that were kept for that time; they are for what makes room
-//! again.
+//! Operation with a full disk.
 //!
-//! - A leader hands leadership to a member whose disk has room. Nobody hands it to one that is short for its priority, and
-//!   who is short lets others campaign first. If all are short, the leader stays.
-//! - A leader refuses what makes the state grow while its own disk is full, or while those whose disks have room are no
-//!   majority: what it takes would come out of reserves. Deletions, compaction and ends of leases go on; once half of the
-//!   reserve is gone only what makes the state smaller does, or puts nothing.
-//! - The leader gives up nearly all history while a voter's disk is full: see `disk_budget`.
-//! - It writes a snapshot, and lets all of the log go that it covers: at once, again a while after one that failed, and
-//!   again when the state got smaller, for the file then is smaller than the one before.
-//! - When the reserve is used up the log waits (see the log writer in `conclave-node`): the member acknowledges nothing, and goes on from
-//!   there when there is room.
+//! A member with a full disk is *short*. Its log continues in the *reserve*: preallocated segments for the writes that
+//! free space.
 //!
-//! Nothing has to be told to it when there is room again. It may not know files.
+//! - A short leader transfers the leadership to a voter with free space, if there is one. A short member lets the
+//!   others campaign first, and its priority brings it no leadership.
+//! - The leader refuses requests that grow the state while it is short, or while the voters with free space are no
+//!   majority. Deletions, compactions and lease expiry continue. Below half of the reserve, a request must shrink the
+//!   state or put nothing.
+//! - The leader discards nearly all history while a voter is short: see `disk_budget`.
+//! - A short member writes a snapshot at once, and compacts the whole log that the snapshot covers. It repeats that
+//!   after a failure, and whenever the state has shrunk enough for a smaller file.
+//! - When the reserve is used up, the log writer in `conclave-node` waits, and the member acknowledges no entry.
+//!
+//! The member resumes without an operator when the disk has space again.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -29,12 +30,12 @@ use crate::member::peers::Connections;
 use crate::message::DiskSpace;
 use crate::{DiaryKind, Now, PeerMessage, ShortageStatus};
 
-/// The state is written down anew when it got smaller by one part in so many.
+/// A new snapshot is due when the state has shrunk by its size divided by this number.
 const SHRUNK_BY: u64 = 8;
-/// One in so many election timeouts a member whose disk is full campaigns after all: the others may not be able to win.
+/// A short member still campaigns once in this number of election timeouts, because the others may be unable to win.
 const CAMPAIGN_AT: u32 = 3;
 
-/// What stands against a request that would take of the last room there is.
+/// The smallest remaining reserve, for which the leader refuses requests that grow the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::member) struct LowSpace {
     pub(in crate::member) bytes_left: u64,
@@ -42,25 +43,25 @@ pub(in crate::member) struct LowSpace {
 }
 
 impl LowSpace {
-    /// Whether so little is left that it is for what makes the state smaller alone.
+    /// Whether less than half of the reserve is left, so that a request must shrink the state or put nothing.
     pub(in crate::member) fn is_strict(self) -> bool {
         self.bytes_left < self.reserve_bytes / 2
     }
 }
 
-/// Whose disks are full, as far as this member knows.
+/// The full disks of this member and of its connected peers.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Space {
     own: Option<DiskShortage>,
-    /// Since when it is, in nanoseconds, and in wall-clock milliseconds since 1970.
+    /// The start of this member's shortage, in monotonic nanoseconds and in Unix milliseconds.
     since: (u64, u64),
-    /// What members with whom there is a connection have said of themselves.
+    /// The reports of the connected peers that are short.
     peers: BTreeMap<NodeId, DiskSpace>,
-    /// When leadership is handed on next.
+    /// The earliest time of the next leadership transfer, in nanoseconds.
     hand_over_at: u64,
-    /// How large the state was that was written down last.
+    /// The size of the state when the shortage last scheduled a snapshot.
     saved_bytes: u64,
-    /// Election timeouts that it let pass.
+    /// The number of election timeouts at which this member considered yielding during the shortage.
     passed: u32,
 }
 
@@ -74,7 +75,7 @@ impl Space {
         self.is_short() || self.peers.keys().any(|id| membership.is_voter(*id))
     }
 
-    /// For people.
+    /// This member's shortage, for the status.
     pub(in crate::member) fn status(&self) -> Option<ShortageStatus> {
         self.own.as_ref().map(|own| ShortageStatus {
             since_unix_milliseconds: self.since.1,
@@ -93,7 +94,7 @@ impl Space {
         })
     }
 
-    /// What the log says of its disk.
+    /// Records the log's report of its disk, and sends that report to the peers.
     ///
     /// Returns whether a shortage has just begun.
     #[must_use]
@@ -142,7 +143,7 @@ impl Space {
         before.is_none()
     }
 
-    /// A member says that its disk is full, or is not any more.
+    /// Records a peer's report of its disk. `None` means that the disk has space again.
     ///
     /// Returns whether the peer's disk has changed between full and not full.
     #[must_use]
@@ -170,7 +171,7 @@ impl Space {
         self.peers.keys()
     }
 
-    /// There is a connection to this peer: it does not know yet.
+    /// Reports a shortage to a newly connected peer.
     pub(in crate::member) fn send_disk_space(&self, environment: &mut Environment, peer: NodeId) {
         if let Some(room) = self.own_room() {
             environment.effects.send.push((peer, PeerMessage::Space { room: Some(room) }));
@@ -192,7 +193,7 @@ impl Space {
         self.saved_bytes = bytes_to_save(machine);
     }
 
-    /// Hands leadership to whoever has room and is the furthest of those.
+    /// Transfers the leadership to the voter with the longest log among those with free space.
     pub(in crate::member) fn leave_leading_to_others(
         &mut self,
         environment: &mut Environment,
@@ -212,7 +213,7 @@ impl Space {
         let Some(successor) = voters.max_by_key(|(id, peer)| (peer.matched, Reverse(**id))).map(|(&id, _)| id) else {
             return;
         };
-        // A hand-over that comes to nothing holds requests up for an election timeout.
+        // A failed transfer delays requests for an election timeout, so attempts are spaced out.
         let pause = environment.options.pacing().election_max.saturating_mul(4);
         self.hand_over_at = now.nanoseconds.saturating_add(pause);
         let line =
@@ -221,7 +222,7 @@ impl Space {
         consensus.transfer_leadership(Some(successor));
     }
 
-    /// Whether this member, whose disk is full, lets an election timeout pass, so that one with room comes before it.
+    /// Whether this member skips an election timeout because it is short, so that a voter with free space can win.
     pub(in crate::member) fn lets_others_campaign(
         &mut self,
         environment: &Environment,
@@ -241,7 +242,7 @@ impl Space {
         !self.passed.is_multiple_of(CAMPAIGN_AT)
     }
 
-    /// What stands against growth, if anything does.
+    /// The shortage for which the leader must refuse growth, if there is one.
     pub(in crate::member) fn scarce(
         &self,
         environment: &Environment,
@@ -273,18 +274,19 @@ impl Space {
         is_majority(consensus.raft().membership(), |id| !waits(id) && !is_stalled(id))
     }
 
-    /// Whether this peer said that its disk is full.
+    /// Whether the member `id`, which may be this one, is known to be short.
     pub(in crate::member) fn is_peer_short(&self, environment: &Environment, id: NodeId) -> bool {
         if id == environment.options.id { self.is_short() } else { self.peers.contains_key(&id) }
     }
 
-    /// Whether this member can be counted on to take what comes.
+    /// Whether the member `id` is reachable and not short.
     pub(super) fn has_room(&self, environment: &Environment, connections: &Connections, id: NodeId) -> bool {
         let there = id == environment.options.id || connections.is_connected(id);
         there && !self.is_peer_short(environment, id)
     }
 }
 
+/// The approximate size of a snapshot of the current state.
 fn bytes_to_save(machine: &StateMachine) -> u64 {
     let state = machine.state();
     let history: u64 = state.histories().map(|history| history.bytes() + history.bytes_at_point()).sum();

@@ -58,8 +58,10 @@ impl Storage {
         self.catch_up.applied(body.weight());
     }
 
-    /// Orders a snapshot if one is due. Only of what is on this member's own disk: the state may run ahead of it, and
-    /// under load it always does, so the state is taken now and written down when the disk has caught up.
+    /// Prepares a snapshot if one is due, and starts to write a prepared one.
+    ///
+    /// A snapshot may cover only entries that are durable on this member. Under load, the state is always ahead of the
+    /// disk. So the state is captured now, and written when the log has caught up.
     pub(super) fn plan_snapshot(
         &mut self,
         environment: &mut Environment,
@@ -127,7 +129,7 @@ impl Storage {
         self.catch_up.check_receiving(environment, now);
     }
 
-    /// Sends a snapshot of the state after entry `above` or a later one: the newest, or the next.
+    /// Sends a snapshot that reaches entry `above`. If the newest one is too old, the peer waits for the next.
     pub(super) fn send_state(
         &mut self,
         environment: &mut Environment,

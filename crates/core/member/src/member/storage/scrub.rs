@@ -1,8 +1,8 @@
-//! Results of scrubbing: the corruption found on this member's disk, and its repair. It may not know files but by name.
+//! Results of the *scrub*, which rereads this member's files in the background to find corruption.
 //!
-//! The state in memory is whole, whatever the disk forgot: entries and rows were checked when they came. So a fresh
-//! snapshot, read again before it counts, takes the place of what was lost: the log is let go up to it, and the damaged
-//! segment with it. A damaged snapshot is no base for anything, and is written anew.
+//! Disk damage does not affect the state in memory, whose entries and rows were verified on arrival. So a fresh,
+//! verified snapshot replaces the damaged data. The log is compacted up to that snapshot, which removes a damaged
+//! segment. A damaged snapshot is replaced too, and no compaction may rely on it.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,24 @@ use crate::member::common::environment::Environment;
 use crate::member::common::event::Corruption;
 use crate::{DiaryKind, Now, ScrubStatus};
 
-/// What was read and what was found since the start.
+/// The scrub's counters and findings since the member started.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct ScrubState {
     told: ScrubStatus,
-    /// Segments that are damaged and still part of the log, by file.
+    /// The description of each damaged segment that is still part of the log, by file name.
     damaged: BTreeMap<String, String>,
-    /// The newest entry that a read could not give, and why.
+    /// The newest entry whose read failed, and the error.
     unreadable: Option<(Index, String)>,
 }
 
 impl ScrubState {
-    /// For people. The log begins behind `base`.
+    /// The scrub's status. Unreadable entries up to `base` are omitted, because they are compacted.
     pub(in crate::member) fn status(&self, base: Index) -> ScrubStatus {
         let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, what)| what);
         ScrubStatus { damaged: self.damaged.values().chain(unreadable).cloned().collect(), ..self.told.clone() }
     }
 
-    /// A round of the scrub is over.
+    /// Records a completed round of the scrub.
     pub(in crate::member) fn scrubbed(&mut self, environment: &mut Environment, now: Now, files: u64, bytes: u64) {
         let told = &mut self.told;
         told.rounds += 1;
@@ -57,7 +57,7 @@ impl ScrubState {
         }
     }
 
-    /// The file is purged before a round can find it, so it counts here.
+    /// Counts a failed read as a finding, because the segment is purged before a scrub can reach it.
     pub(super) fn read_met_damage(&mut self, environment: &mut Environment, index: Index, what: String) {
         environment.status_due = true;
         self.told.found += 1;
@@ -66,6 +66,7 @@ impl ScrubState {
         *unreadable = unreadable.take().max(Some((index, what)));
     }
 
+    /// Records that a damaged segment has left the log.
     pub(in crate::member) fn corruption_gone(&mut self, environment: &mut Environment, file: &str) {
         if let Some(what) = self.damaged.remove(file) {
             self.told.healed += 1;

@@ -1,4 +1,4 @@
-//! Progress of the snapshot transfers from and to this member. `catch_up` and `snapshots` decide on them. It may not know connections.
+//! The progress of snapshot transfers from and to this member. `catch_up` and `snapshots` decide when to send one.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::{DiaryKind, SnapshotTransferStatus};
 /// The snapshot transfers of this member.
 #[derive(Default)]
 pub(in crate::member) struct Transfers {
-    /// By peer, and by whether this member is the sender.
+    /// The key is the peer, and whether this member is the sender.
     under_way: BTreeMap<(NodeId, bool), SnapshotTransferStatus>,
 }
 
@@ -28,6 +28,7 @@ impl Transfers {
         self.under_way.values().copied().collect()
     }
 
+    /// Records a step of a transfer for the status and the diary.
     pub(in crate::member) fn transfer(
         &mut self,
         environment: &mut Environment,

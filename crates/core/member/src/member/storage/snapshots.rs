@@ -1,11 +1,30 @@
-//! Snapshot policy: the time of the next snapshot, and the log compaction after it. It may not know files.
+//! Snapshot policy: the time of the next snapshot, and the log compaction after it.
 //!
-//! A snapshot is due when so many bytes of the log were applied since the last one. The log is kept back to the snapshot before
-//! the newest, so that a slow follower can still be served from the log, and a start can fall back to the older
-//! snapshot if the newest is damaged. A member that catches up can keep it longer: see `catch_up`. A small disk keeps less:
-//! see `disk_budget`.
+//! # The problem
 //!
-//! A snapshot is also due when much history was compacted, or much data were deleted. Otherwise each start would load them again.
+//! A log that only grows fills the disk and slows each start. A snapshot of the state can replace the entries that it
+//! covers. But a slow follower may still need those entries, and the snapshot's file may get damaged.
+//!
+//! # The rule
+//!
+//! **A snapshot covers only applied, locally durable entries, and the log is kept back to the previous snapshot.** So a
+//! slow follower can catch up from the log, and a start can fall back to the older snapshot. A member that catches up
+//! can delay the compaction (`catch_up`). A small or full disk keeps less log (`disk_budget`, `disk_space`), and so
+//! does a damaged one (`scrub`).
+//!
+//! A snapshot is due in these cases, and only one is written at a time:
+//!
+//! - `limits.snapshot_log_bytes` of log were applied since the last one.
+//! - Much history was compacted or much data were deleted, which each start would otherwise load again.
+//! - A peer needs a newer snapshot.
+//! - A file is damaged, the disk is full, or the state was repaired.
+//!
+//! # Example
+//!
+//! The newest snapshot ends at entry 100. The next one becomes due at entry 200, while the log is durable up to 195.
+//! The member *prepares* the snapshot: it clones the state, which copies only pointers. It writes the clone once entry
+//! 200 is durable, and then compacts the log up to 100. A follower at 150 still gets entries, and one at 50 gets the
+//! snapshot.
 
 use std::collections::BTreeMap;
 
@@ -24,33 +43,35 @@ use crate::member::consensus::Consensus;
 use crate::member::membership::state::MembershipState;
 use crate::{Batch, DiaryKind, Limits, Now};
 
-/// After which a snapshot that is needed and could not be written is tried again.
+/// The delay before a failed, required snapshot is retried, in nanoseconds.
 const SAVE_AGAIN_AFTER: u64 = 3_000 * MILLISECOND;
 
-/// Bytes of compacted history and deleted data that a start may load in any case.
+/// The bytes of compacted history and deleted data that a start may load without making a snapshot due.
 const START_SURPLUS_BYTES: u64 = 32 << 20;
 
-/// How far this member is with writing its state down.
+/// The newest snapshot, the one in progress, and the reasons for the next one.
 #[derive(Clone, Default)]
 pub(in crate::member) struct SnapshotPlan {
     /// The newest durable snapshot.
     newest: Option<SnapshotMeta>,
+    /// Whether a snapshot is prepared or being written.
     under_way: bool,
-    /// Ordered as soon as this member's own disk holds everything that it covers.
+    /// The snapshot that is written as soon as the log is durable up to its last entry.
     prepared: Option<SnapshotRequest>,
-    /// The next one on a full disk: the state when it got smaller. By then the log may have no room for the entries of a later state.
+    /// On a full disk: the state for the next snapshot, captured when it shrank. The entries of a later state may never
+    /// fit the disk.
     smaller: Option<(SnapshotMeta, State)>,
-    /// Bytes of the log that were applied since the state was taken that was written down last.
+    /// The bytes of log that were applied since the last snapshot was prepared.
     applied_bytes: u64,
-    /// The largest size of data and history since the start, or since their fall made a snapshot due.
+    /// The largest size of data and history since the start, or since their shrinking last made a snapshot due.
     peak_bytes: u64,
-    /// One is needed, however little was logged; it is begun at this moment or later.
+    /// The earliest start of a snapshot that is required regardless of the log's size, in nanoseconds.
     needed_from: Option<u64>,
-    /// The one that is under way is such a one.
+    /// Whether the snapshot in progress is a required one, which is retried after a failure.
     needed: bool,
-    /// After a failure, one for another member is begun at this moment or later.
+    /// The earliest start of a snapshot for a peer after a failure, in nanoseconds.
     wanted_from: u64,
-    /// Something of the log is damaged: it is let go up to the newest snapshot, and not only up to the one before.
+    /// Whether the next compaction reaches the newest snapshot, because the log is damaged or the disk is full.
     letting_go: bool,
     /// The peers that wait for a snapshot of this leader, each with the entry that the snapshot must reach.
     wanted_by: BTreeMap<NodeId, Index>,
@@ -67,13 +88,14 @@ pub(super) enum Compaction {
 }
 
 impl SnapshotPlan {
-    /// A member that starts with this log and this snapshot.
+    /// Starts from the snapshot that was loaded with the log.
     pub(super) fn restore(recovered: &Recovered<Batch>, state: &State, limits: &Limits) -> SnapshotPlan {
         let peak_bytes = limits.counted_bytes(state) + state.history_bytes();
         SnapshotPlan { newest: recovered.loaded.clone(), peak_bytes, ..SnapshotPlan::default() }
     }
 
-    /// Orders a snapshot if a start would load far more than this state has. The usual compaction by half orders none.
+    /// Schedules a snapshot if a start would load far more than this state holds. The routine halving of the history
+    /// does not suffice.
     fn follow_size(&mut self, state: &State, limits: &Limits) {
         let data = limits.counted_bytes(state);
         let history = state.history_bytes();
@@ -84,18 +106,18 @@ impl SnapshotPlan {
         }
     }
 
-    /// A snapshot of the present state, or of a later one, is needed.
+    /// Schedules a snapshot of the current state, or of a later one.
     pub(in crate::member) fn order_now(&mut self) {
         self.needed_from = Some(0);
     }
 
-    /// A snapshot of the present state is needed, and all of the log that it covers is to go.
+    /// Schedules a snapshot, and the compaction of the whole log that it covers.
     pub(super) fn order_and_let_go(&mut self) {
         self.order_now();
         self.letting_go = true;
     }
 
-    /// The file of a snapshot is no more: another is needed, and this one is no base for letting go any of the log.
+    /// Schedules a replacement for a lost snapshot file. No compaction may rely on the lost one.
     pub(in crate::member) fn lost(&mut self, file: &str) {
         let newest = self.newest.as_ref().map(|newest| newest.last.index);
         if newest.is_some_and(|index| file.ends_with(&format!("{:020}", index.0))) {
@@ -104,7 +126,7 @@ impl SnapshotPlan {
         self.order_now();
     }
 
-    /// The state is not one to be written down.
+    /// Drops the captured states that are not being written yet, because they are suspect or outdated.
     pub(in crate::member) fn abandon(&mut self) {
         self.smaller = None;
         if self.prepared.take().is_some() {
@@ -112,19 +134,19 @@ impl SnapshotPlan {
         }
     }
 
-    /// A snapshot that was received is the newest. One that is being written stays under way.
+    /// Makes a received snapshot the newest. A snapshot that is being written stays under way.
     pub(in crate::member) fn replaced_by(&mut self, meta: SnapshotMeta) {
         self.newest = Some(meta);
         self.abandon();
         self.applied_bytes = 0;
     }
 
-    /// Up to where the newest durable snapshot reaches.
+    /// The last index that the newest durable snapshot covers.
     pub(in crate::member) fn newest_index(&self) -> Option<Index> {
         self.newest.as_ref().map(|newest| newest.last.index)
     }
 
-    /// An entry was applied.
+    /// Counts the bytes of an applied entry.
     pub(in crate::member) fn applied(&mut self, body: &Body<Batch>) {
         self.applied_bytes += body.weight() as u64;
     }
@@ -161,15 +183,15 @@ impl SnapshotPlan {
         let limits = &environment.options.limits;
         let is_short = space.is_short();
         let budget = disks.budget();
-        // On a full disk the log goes on in few segments, and is to be let go before they are full.
+        // A full disk leaves the log few segments, so it must be compacted before they fill up.
         let at = limits.snapshot_log_bytes.min(if is_short { limits.segment_bytes / 2 } else { budget.log_bytes });
         let needed = self.needed_from.is_some_and(|from| from <= now.nanoseconds);
         let due = needed || is_wanted || self.smaller.is_some() || self.applied_bytes >= at;
-        // Behind a start the log may be long and nothing of it applied yet: there is no state to be written down.
+        // After a start, the log may be long while no entry is applied yet. There is no state to save then.
         due && !self.under_way && machine.applied() != Index::ZERO
     }
 
-    /// Takes the state for the next snapshot.
+    /// Captures the state for the next snapshot.
     ///
     /// If the newest snapshot already has that state, and the log must be compacted now, returns that snapshot.
     #[must_use]
@@ -202,7 +224,8 @@ impl SnapshotPlan {
         None
     }
 
-    /// Takes the present state for the next snapshot, unless an earlier one waits for that. Says whether it did.
+    /// Captures the current state for the next snapshot. Returns `false` during a repair, or if a captured state
+    /// already waits.
     pub(super) fn order_smaller_snapshot(
         &mut self,
         consensus: &Consensus,
@@ -217,6 +240,7 @@ impl SnapshotPlan {
         smaller.is_some()
     }
 
+    /// Records a durable snapshot, and returns the compaction that it permits.
     pub(super) fn snapshot_written(
         &mut self,
         environment: &mut Environment,
@@ -247,14 +271,15 @@ impl SnapshotPlan {
         environment.diary.note(DiaryKind::Snapshot, format!("{SNAPSHOT_FAILED}: {why}"));
         self.under_way = false;
         self.wanted_from = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
-        // One that only a long log called for is tried when as much is logged again: the log keeps everything until then. But
-        // nothing else makes room on a full disk, and a log that begins behind a damaged snapshot is no state.
+        // A routine snapshot waits for the next interval, because the log keeps all entries. Others are retried soon:
+        // only a snapshot frees a full disk, and a compacted log is useless without an intact snapshot.
         if std::mem::take(&mut self.needed) || space.is_short() {
             self.needed_from.get_or_insert(self.wanted_from);
         }
     }
 
-    /// The last entry of the snapshot that a peer can get without a leader. A diverged member's may be wrong.
+    /// The last index of the snapshot that this member offers for log repairs. Zero if there is none, or if this
+    /// member's state is under repair and its snapshot may be wrong.
     pub(in crate::member) fn snapshot_for_repairs(&self, is_repairing: bool) -> Index {
         self.newest_index().filter(|_| !is_repairing).unwrap_or_default()
     }
@@ -278,7 +303,7 @@ impl SnapshotPlan {
         if consensus.soft_state().role != Role::Leader {
             self.wanted_by.clear();
         }
-        // What was written down before this member gave up its state may be wrong.
+        // A snapshot from before the end of the repair may hold the wrong state.
         if is_repairing {
             return Vec::new();
         }

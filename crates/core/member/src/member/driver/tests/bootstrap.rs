@@ -74,7 +74,7 @@ fn a_bootstrap_that_requires_all_members_waits_for_the_last() {
 }
 
 #[test]
-fn one_member_that_has_heard_of_data_is_enough_to_prevent_a_second_ensemble() {
+fn one_member_that_knows_of_data_prevents_a_second_ensemble() {
     // The third member may have been replaced, and have a number that no configuration lists.
     for (informed, third) in [(&ALL[0], ALL[2]), (&ALL[1], NodeId(0x1_0003))] {
         let mut ensemble = two_of_three(false);
@@ -140,12 +140,16 @@ fn a_new_ensemble_begins_at_the_level_of_its_founders() {
     for (old, level) in [(None, NEWEST_VERSION), (Some(ALL[0]), FIRST_VERSION)] {
         let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
         introduce(&mut ensemble, old);
-        // The simulated old member does not lead, for it would decide as a new one.
+        // The member that poses as old must not lead, because it runs the current code.
         ensemble.step(ALL[0], Event::PeerHasData { peer: ALL[1], has_data: true });
         ensemble.connect(&ALL);
         ensemble.pass(WAIT);
         assert_eq!(levels(&ensemble), [level; 3]);
-        assert_eq!(ensemble.seat(ALL[1]).member.cluster.state.members().version, 1, "by one change");
+        assert_eq!(
+            ensemble.seat(ALL[1]).member.cluster.state.members().version,
+            1,
+            "the founding and the rise are one change"
+        );
     }
 
     let mut ensemble = two_of_three(false);

@@ -1,4 +1,4 @@
-//! A member that gets a snapshot while clients write.
+//! Tests of a member that receives a snapshot while clients write.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::{Archived, Reason, SnapshotTransferStep};
 
 const SNAPSHOT_EVERY: u64 = 4_000;
 
-/// Three members, and the one of them to which a snapshot is on its way.
+/// Returns three members, and the follower to which a snapshot is in transit.
 fn sending(catch_up_log_bytes: u64) -> (Ensemble, NodeId) {
     let limits = Limits { snapshot_log_bytes: SNAPSHOT_EVERY, catch_up_log_bytes, ..Limits::default() };
     let mut ensemble = Ensemble::new(3, limits);
@@ -22,11 +22,11 @@ fn sending(catch_up_log_bytes: u64) -> (Ensemble, NodeId) {
     ensemble.in_transit = Some(Vec::new());
     ensemble.cut(behind, false);
     ensemble.pass(Duration::from_secs(1));
-    assert!(ensemble.in_transit.as_ref().is_some_and(|events| !events.is_empty()), "a snapshot is on its way");
+    assert!(ensemble.in_transit.as_ref().is_some_and(|events| !events.is_empty()), "a snapshot is in transit");
     (ensemble, behind)
 }
 
-/// The snapshot arrives. The next one would stay on its way.
+/// Delivers the snapshot. Any later snapshot stays in transit.
 fn arrive(ensemble: &mut Ensemble) {
     for (id, event) in ensemble.in_transit.replace(Vec::new()).expect("snapshots are slow") {
         ensemble.step(id, event);
@@ -91,7 +91,11 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
         let leader = ensemble.leader();
         let transfer = |step| Event::SnapshotTransfer { peer: leader, sending: false, step };
         ensemble.step(behind, transfer(SnapshotTransferStep::Began { total }));
-        assert_eq!(ensemble.seat(behind).member.status().can_read, !waited.is_zero(), "a short one is waited for");
+        assert_eq!(
+            ensemble.seat(behind).member.status().can_read,
+            !waited.is_zero(),
+            "reads wait for a short transfer"
+        );
         ensemble.pass(waited);
         let revision = ensemble.seat(leader).member.machine.state().revision();
         assert_eq!(ensemble.ask(behind, &Ask::Put(b"key", 8)), refused);
@@ -109,13 +113,13 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
 #[test]
 fn a_snapshot_that_arrives_during_a_write_starts_no_second_write_and_stays_the_newest() {
     let (mut ensemble, behind) = sending(1 << 20);
-    let member = &mut ensemble.seats.get_mut(&behind).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&behind).expect("the member exists").member;
     member.storage.snapshots.order_now();
     let slow = (0..2).find_map(|_| member.drain(ensemble.now).save_snapshot).expect("the disk has all entries");
     arrive(&mut ensemble);
     write(&mut ensemble);
     assert!(ensemble.seat(behind).ordered.is_empty());
-    let member = &mut ensemble.seats.get_mut(&behind).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&behind).expect("the member exists").member;
     let received = member.storage.snapshots.newest_index();
     member.step(ensemble.now, Event::SnapshotWritten { meta: slow.meta });
     assert_eq!(member.storage.snapshots.newest_index(), received);

@@ -1,4 +1,4 @@
-//! Recorded decisions: they wait for the end of an upgrade, pass a full quota and a full disk, and stay out of the diary.
+//! Tests of the decision log. Records begin after an upgrade, ignore a full quota or disk, and stay out of the diary.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A state that is of no use any more is handed out whole: freeing it may take long, and the core thread has no time.
+//! Tests that a member returns unneeded states as effects. Freeing a state could block the core thread for too long.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ fn fill(ensemble: &mut Ensemble, through: NodeId, bytes: usize) {
     }
 }
 
-/// How many allocations go with what is dropped.
+/// The number of allocations that dropping the value frees.
 fn freed_with<T>(what: T) -> i64 {
     -allocation_counter::measure(|| drop(what)).count_current
 }
 
 #[test]
-fn what_a_snapshot_takes_the_place_of_is_handed_out_and_nothing_of_it_freed() {
+fn a_state_that_a_snapshot_replaces_is_returned_and_not_freed() {
     let mut ensemble = Ensemble::new(3, Limits { snapshot_log_bytes: 64 * 1024, ..Limits::default() });
     let leader = ensemble.leader();
     let away = ensemble.follower();
@@ -31,18 +31,18 @@ fn what_a_snapshot_takes_the_place_of_is_handed_out_and_nothing_of_it_freed() {
     assert!(ensemble.seat(away).discarded.is_empty());
     ensemble.cut(away, false);
     ensemble.pass(Duration::from_secs(5));
-    let seat = ensemble.seats.get_mut(&away).expect("it is a member");
-    // Rows that it had written down are still in this one as well.
+    let seat = ensemble.seats.get_mut(&away).expect("the member exists");
+    // The member's own snapshot shares rows with the discarded state.
     seat.snapshot = None;
-    assert_eq!(seat.member.machine.state().hash(), seat.published.as_ref().expect("it was published").state.hash());
+    assert_eq!(seat.member.machine.state().hash(), seat.published.as_ref().expect("a state is published").state.hash());
     let discarded = std::mem::take(&mut seat.discarded);
-    assert!(!discarded.is_empty(), "it got the leader's state as a whole");
+    assert!(!discarded.is_empty(), "the follower installed a snapshot");
     let freed = freed_with(discarded);
     assert!(freed >= ROWS.cast_signed(), "only {freed} allocations were left to free");
 }
 
 #[test]
-fn a_received_state_that_is_not_needed_is_handed_out_as_well() {
+fn an_unneeded_received_state_is_returned_and_not_freed() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
@@ -61,7 +61,7 @@ fn a_received_state_that_is_not_needed_is_handed_out_as_well() {
             ensemble.step(receiver, Event::SnapshotReceived { meta, state: Box::new(state) });
         });
         assert!(taking.count_current > -ROWS.cast_signed(), "{} allocations were freed", -taking.count_current);
-        let discarded = std::mem::take(&mut ensemble.seats.get_mut(&receiver).expect("it is a member").discarded);
+        let discarded = std::mem::take(&mut ensemble.seats.get_mut(&receiver).expect("the member exists").discarded);
         assert!(freed_with(discarded) >= ROWS.cast_signed());
     }
 }

@@ -26,8 +26,8 @@ fn ensemble(members: u64) -> Ensemble {
 }
 
 fn disk_full(ensemble: &Ensemble, seen_by: NodeId, member: NodeId) -> bool {
-    let status = ensemble.seat(seen_by).status.as_ref().expect("it was told");
-    status.member(member).expect("it is a member").disk_full
+    let status = ensemble.seat(seen_by).status.as_ref().expect("a status exists");
+    status.member(member).expect("the member exists").disk_full
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_leader_hands_over_to_a_member_with_room_and_nothing_is_refused_there() {
     assert_ne!(next, full);
     ensemble.done(full, &Ask::Put(b"b", 100));
     ensemble.pass(Duration::from_secs(5));
-    assert_eq!(ensemble.leader(), next, "it stays there");
+    assert_eq!(ensemble.leader(), next, "the new leader stays");
     let told = ensemble.told(full, DiaryKind::Space);
     assert!(told[0].contains("no space left") && told[0].contains("900 of 1000 bytes are left"), "{told:?}");
     assert!(told[1].contains(&format!("transfers leadership to m{}", next.0)), "{told:?}");
@@ -67,25 +67,25 @@ fn where_all_disks_are_full_the_leader_stays_and_refuses_growth_until_one_has_ro
         ensemble.step(id, short(900));
     }
     ensemble.pass(Duration::from_secs(3));
-    assert_eq!(ensemble.leader(), leader, "there is nobody to hand over to");
+    assert_eq!(ensemble.leader(), leader, "no member has space to take over");
     assert!(is_refused(ensemble.ask(through, &Ask::Put(b"c", 100)).as_ref()));
     assert!(is_refused(ensemble.ask(leader, &Ask::Put(b"a", 200)).as_ref()));
     ensemble.done(through, &Ask::Put(b"a", 100));
     ensemble.done(through, &Ask::Essential(b"d"));
     ensemble.done(through, &Ask::Delete(b"b"));
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.seat(leader).status.as_ref().expect("it was told").counters.no_space, 2);
+    assert_eq!(ensemble.seat(leader).status.as_ref().expect("a status exists").counters.no_space, 2);
     let one = ensemble.follower();
     ensemble.step(one, Event::DiskShort(None));
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.leader(), one, "it has room");
+    assert_eq!(ensemble.leader(), one, "the member with space leads");
     assert!(is_refused(ensemble.ask(through, &Ask::Put(b"c", 100)).as_ref()), "one disk is no majority");
     ensemble.step(leader, Event::DiskShort(None));
     ensemble.done(through, &Ask::Put(b"c", 100));
 }
 
 #[test]
-fn a_single_member_takes_what_makes_it_smaller_when_half_of_the_reserve_is_gone() {
+fn a_single_member_accepts_only_shrinking_writes_below_half_of_the_reserve() {
     let mut ensemble = ensemble(1);
     let own = ensemble.leader();
     ensemble.done(own, &Ask::Put(b"a", 100));
@@ -93,14 +93,14 @@ fn a_single_member_takes_what_makes_it_smaller_when_half_of_the_reserve_is_gone(
     ensemble.step(own, short(500));
     ensemble.done(own, &Ask::Put(b"a", 100));
     ensemble.done(own, &Ask::Grant(5, 1000));
-    assert!(is_refused(ensemble.ask(own, &Ask::Grant(6, 1000)).as_ref()), "one lease more");
+    assert!(is_refused(ensemble.ask(own, &Ask::Grant(6, 1000)).as_ref()), "a new lease grows the state");
     ensemble.step(own, short(499));
-    assert!(is_refused(ensemble.ask(own, &Ask::Put(b"a", 100)).as_ref()), "it takes of the reserve all the same");
+    assert!(is_refused(ensemble.ask(own, &Ask::Put(b"a", 100)).as_ref()), "a rewrite uses the reserve too");
     assert!(is_refused(ensemble.ask(own, &Ask::Grant(5, 1000)).as_ref()));
     ensemble.done(own, &Ask::Put(b"a", 50));
     ensemble.done(own, &Ask::Delete(b"a"));
     ensemble.pass(Duration::from_secs(3));
-    assert_eq!(ensemble.seat(own).member.machine.state().leases().count(), 0, "leases run out");
+    assert_eq!(ensemble.seat(own).member.machine.state().leases().count(), 0, "leases expire");
     ensemble.step(own, Event::DiskShort(None));
     ensemble.done(own, &Ask::Put(b"a", 100));
 }
@@ -118,10 +118,10 @@ fn a_follower_whose_reserve_is_used_up_acknowledges_nothing_and_goes_on_in_order
         ensemble.done(leader, &Ask::Put(b"a", 100));
     }
     ensemble.pass(Duration::from_secs(1));
-    // The harness watches what it says.
+    // `take_turns` also asserts that each acknowledgement is durable.
     let matched = |ensemble: &Ensemble| {
-        let status = ensemble.seat(leader).status.as_ref().expect("it was told");
-        status.member(full).expect("it is a member").matched
+        let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
+        status.member(full).expect("the member exists").matched
     };
     assert_eq!(matched(&ensemble), Some(held));
     assert!(ensemble.seat(leader).member.status().can_commit);
@@ -134,20 +134,20 @@ fn a_follower_whose_reserve_is_used_up_acknowledges_nothing_and_goes_on_in_order
 }
 
 #[test]
-fn a_member_whose_disk_stands_still_keeps_no_second_acknowledgement_of_the_same_write() {
+fn a_member_with_a_stalled_disk_queues_one_acknowledgement_per_write() {
     let mut ensemble = ensemble(3);
     let leader = ensemble.leader();
     let hung = ensemble.follower();
     ensemble.waiting.insert(hung);
     ensemble.done(leader, &Ask::Put(b"a", 100));
     ensemble.done(leader, &Ask::Put(b"a", 100));
-    // Its leader asks again and again.
+    // The leader requests another acknowledgement at each heartbeat.
     ensemble.pass(Duration::from_secs(10));
     assert_eq!(ensemble.seat(hung).member.consensus.gated_messages(), 2);
     ensemble.waiting.clear();
     ensemble.pass(Duration::from_secs(1));
-    let status = ensemble.seat(leader).status.as_ref().expect("it was told");
-    let matched = status.member(hung).expect("it is a member").matched;
+    let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
+    let matched = status.member(hung).expect("the member exists").matched;
     assert_eq!(matched, Some(ensemble.seat(leader).member.machine.applied().0));
 }
 
@@ -158,7 +158,7 @@ fn a_single_member_whose_reserve_is_used_up_answers_when_there_is_room_again() {
     ensemble.done(own, &Ask::Put(b"a", 100));
     ensemble.waiting.insert(own);
     ensemble.step(own, short(0));
-    assert!(ensemble.ask(own, &Ask::Delete(b"a")).is_none(), "it is not durable");
+    assert!(ensemble.ask(own, &Ask::Delete(b"a")).is_none(), "the deletion is not durable");
     ensemble.pass(Duration::from_secs(1));
     let status = ensemble.seat(own).member.status();
     assert!(status.can_read && !status.can_commit);
@@ -178,7 +178,7 @@ fn a_member_with_a_full_disk_campaigns_after_those_with_room() {
     ensemble.pass(Duration::from_secs(2));
     let next = (1..=3).map(NodeId).find(|id| *id != leader && *id != full).expect("there is a third");
     assert!(ensemble.seat(next).member.leader.is_active());
-    // Who has room may lack what was acknowledged: then the other one does campaign, and hands over.
+    // If the member with space lacks committed entries, the full member campaigns and then transfers the leadership.
     ensemble.done(next, &Ask::Essential(b"a"));
     let applied = ensemble.seat(next).member.machine.applied();
     ensemble.cut(next, true);
@@ -187,11 +187,11 @@ fn a_member_with_a_full_disk_campaigns_after_those_with_room() {
     assert!(
         ensemble.seat(leader).member.leader.is_active() && ensemble.seat(leader).member.machine.applied() > applied
     );
-    assert!(ensemble.told(full, DiaryKind::Leader).len() == 1, "it led, and gave the other what it lacked");
+    assert!(ensemble.told(full, DiaryKind::Leader).len() == 1, "the full member led once to replicate its log");
 }
 
 #[test]
-fn a_snapshot_makes_room_again_and_again_and_takes_all_of_the_log() {
+fn a_full_disk_repeats_snapshots_and_compacts_the_whole_log() {
     let mut ensemble = Ensemble::new(1, Limits { history_revisions: 4, ..Limits::default() });
     let own = ensemble.leader();
     ensemble.done(own, &Ask::Put(b"a", 5000));
@@ -205,7 +205,7 @@ fn a_snapshot_makes_room_again_and_again_and_takes_all_of_the_log() {
     assert_eq!(ensemble.seat(own).ordered.len(), tried + 1);
     let base = |ensemble: &Ensemble| ensemble.seat(own).member.raft().status().base.index;
     assert_eq!(base(&ensemble), ensemble.seat(own).member.machine.applied(), "nothing of the log is kept");
-    // A state that got smaller makes a smaller file; not before its history went too.
+    // A deletion shrinks the snapshot only once the row has left the history.
     ensemble.done(own, &Ask::Delete(b"a"));
     ensemble.pass(Duration::from_secs(10));
     assert_eq!(ensemble.seat(own).ordered.len(), tried + 1);
@@ -217,7 +217,7 @@ fn a_snapshot_makes_room_again_and_again_and_takes_all_of_the_log() {
     ensemble.step(own, Event::DiskShort(None));
     ensemble.done(own, &Ask::Delete(b"b"));
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(own).ordered.len(), tried + 2, "there is no hurry any more");
+    assert_eq!(ensemble.seat(own).ordered.len(), tried + 2, "a disk with space needs no early snapshot");
 }
 
 const SEGMENT: u64 = 160_000;
@@ -230,7 +230,7 @@ fn with_small_segments(members: u64) -> Ensemble {
     ensemble
 }
 
-/// A disk with the reserve, and with these numbers of segments beside it.
+/// A disk measurement with one segment of reserve. `log` and `free` are numbers of segments.
 fn measured(log: u64, free: u64) -> Event {
     Event::DiskMeasured(DiskUsage {
         log_bytes: log * SEGMENT,
@@ -240,7 +240,7 @@ fn measured(log: u64, free: u64) -> Event {
     })
 }
 
-/// Writes one row again for five segments of log, and gives the bytes of history.
+/// Rewrites one row until five segments are logged. Returns the bytes of history.
 fn rewrite(ensemble: &mut Ensemble) -> u64 {
     let leader = ensemble.leader();
     for _ in 0..200 {
@@ -260,7 +260,7 @@ fn the_smallest_disk_limits_the_history_and_has_earlier_snapshots() {
     assert_eq!([leader, small].map(|id| ensemble.seat(id).ordered.len()), [0, 3]);
     let purged_and_saved = |ensemble: &Ensemble| {
         let seat = ensemble.seat(small);
-        (seat.member.raft().status().base.index, seat.ordered.last().expect("it has one").last.index)
+        (seat.member.raft().status().base.index, seat.ordered.last().expect("a snapshot exists").last.index)
     };
     let (purged, saved) = purged_and_saved(&ensemble);
     assert!(purged < saved, "a start can fall back to the snapshot before");
@@ -279,8 +279,8 @@ fn a_follower_with_a_full_disk_saves_the_state_without_its_history_although_its_
     let leader = ensemble.leader();
     let full = ensemble.follower();
     rewrite(&mut ensemble);
-    // Its first snapshot has all history, and fails only when the reserve is used up.
-    let member = &mut ensemble.seats.get_mut(&full).expect("it is a member").member;
+    // The follower's first snapshot holds all history, and fails only after the reserve is used up.
+    let member = &mut ensemble.seats.get_mut(&full).expect("the member exists").member;
     member.storage.snapshots.order_now();
     assert!((0..2).any(|_| member.drain(ensemble.now).save_snapshot.is_some()));
     ensemble.step(full, short(900));
@@ -291,7 +291,7 @@ fn a_follower_with_a_full_disk_saves_the_state_without_its_history_although_its_
     ensemble.pass(Duration::from_millis(200));
     ensemble.step(full, Event::SnapshotFailed { why: "no space left".into() });
     ensemble.pass(Duration::from_millis(200));
-    let (_, saved) = ensemble.seat(full).snapshot.as_ref().expect("it has saved a state");
+    let (_, saved) = ensemble.seat(full).snapshot.as_ref().expect("a snapshot exists");
     assert!((1..=SEGMENT / 16).contains(&saved.history_bytes()));
     for line in ["disk full", "cannot write a snapshot"] {
         assert!(ensemble.seat(full).diary.iter().any(|entry| entry.is_warning() && entry.text.starts_with(line)));
@@ -306,7 +306,7 @@ fn a_deletion_on_a_full_disk_makes_room_without_a_further_request() {
     ensemble.step(own, short(900));
     ensemble.done(own, &Ask::Delete(b"a"));
     ensemble.pass(Duration::from_secs(1));
-    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it has saved a state");
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.snapshot().map(|block| block.len()).sum::<usize>() < 1_000);
 }
 

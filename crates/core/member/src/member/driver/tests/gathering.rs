@@ -1,11 +1,11 @@
-//! Requests that come while entries are in flight share the next entry.
+//! Tests of batching: requests that arrive while entries are in flight share the next entry.
 
 use std::time::Duration;
 
 use super::{Ask, Ensemble, Limits};
 
-/// Sends small requests to a leader whose entries cannot be committed, and then lets them be. Returns the numbers of new entries
-/// before and after that.
+/// Sends small requests to a leader while all disks stall, and then resumes the disks. Returns the numbers of new
+/// entries before and after the disks resume.
 fn entries(limits: Limits, key_bytes: usize, requests: usize) -> (u64, u64) {
     let mut ensemble = Ensemble::new(3, limits);
     let leader = ensemble.leader();
@@ -32,7 +32,7 @@ fn small_requests_behind_the_entries_in_flight_share_one_entry() {
 
 #[test]
 fn requests_that_fill_a_quarter_of_an_entry_wait_for_no_commit() {
-    // Four of them are a quarter.
+    // Four requests fill a quarter of an entry.
     let limits = Limits { entry_bytes: 16_000, ..Limits::default() };
     assert_eq!(entries(limits, 1000, 2 + 4 + 4 + 1), (4, 5));
 }
@@ -42,7 +42,7 @@ fn requests_do_not_wait_for_a_commit_that_is_known_to_take_long() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let last = |ensemble: &Ensemble| ensemble.seat(leader).member.raft().last().index.0;
-    // The quick commits of the start are forgotten after two periods.
+    // The leader forgets the fast commits of the start after two measurement periods.
     for _ in 0..2 {
         ensemble.pass(Duration::from_secs(6));
         ensemble.waiting.extend(ensemble.seats.keys().copied());

@@ -1,4 +1,4 @@
-//! The history of each protocol is kept within its bounds by itself: bytes, revisions and age.
+//! Tests of the automatic compaction of each protocol's history by bytes, revisions and age.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ fn fill(ensemble: &mut Ensemble, own: NodeId, count: u64) {
 }
 
 #[test]
-fn what_is_too_old_is_compacted_and_nothing_younger() {
+fn only_revisions_beyond_the_age_limit_are_compacted() {
     let age = Duration::from_secs(60);
     let mut ensemble = Ensemble::new(1, Limits { history_age: age, ..Limits::default() });
     let own = ensemble.leader();
@@ -23,7 +23,7 @@ fn what_is_too_old_is_compacted_and_nothing_younger() {
     assert_eq!(ensemble.seat(own).member.machine.state().compacted(), 0);
     ensemble.pass(Duration::from_secs(30));
     let state = ensemble.seat(own).member.machine.state();
-    assert_eq!(state.compacted(), old, "what came first is older than the bound, the rest is not");
+    assert_eq!(state.compacted(), old, "only the first batch exceeds the age limit");
     assert!(state.get_at(TABLE, &0u64.to_le_bytes(), old).is_ok() && state.changes(old - 1).is_err());
     let logged = ensemble.seat(own).logged;
     ensemble.pass(Duration::from_secs(120));
@@ -61,32 +61,32 @@ fn history_stays_within_its_bytes_without_a_pause() {
 }
 
 #[test]
-fn history_is_given_back_as_fast_as_it_comes_however_much_a_turn_brings() {
+fn history_is_freed_as_fast_as_large_turns_create_it() {
     let mut ensemble = Ensemble::new(3, Limits { history_revisions: 4, ..Limits::default() });
     let leader = ensemble.leader();
     for _ in 0..60 {
         ensemble.done(leader, &Ask::Fill(3_000));
     }
     for (id, seat) in &ensemble.seats {
-        // Nothing is given back here, only counted.
+        // `reclaim(0)` only counts, and frees nothing.
         let waiting = seat.member.machine.state().clone().reclaim(0);
-        assert!(waiting <= 6, "at {id} {waiting} revisions wait to be given back");
+        assert!(waiting <= 6, "at {id}, {waiting} revisions wait to be freed");
     }
 }
 
 #[test]
-fn history_that_is_given_back_in_quiet_times_is_not_held_by_what_is_shown() {
+fn the_published_state_of_an_idle_member_holds_no_compacted_history() {
     let mut ensemble = Ensemble::new(3, Limits { history_age: Duration::from_secs(1), ..Limits::default() });
     let leader = ensemble.leader();
     fill(&mut ensemble, leader, 5_000);
     ensemble.pass(Duration::from_secs(5));
     for (id, seat) in &ensemble.seats {
-        let shown = &seat.published.as_ref().expect("it was published").state;
+        let shown = &seat.published.as_ref().expect("a state is published").state;
         assert!(shown.compacted() == shown.revision() && shown.is_reclaimed(), "{id} shows {shown:?}");
     }
 }
 
-/// Puts a row of the other protocol, and gives its revision.
+/// Puts a row of the second protocol, and returns its revision.
 fn annex(ensemble: &mut Ensemble, own: NodeId) -> u64 {
     let asked = ask_annex(ensemble, own, b"key");
     ensemble.pass(Duration::from_secs(1));
@@ -110,7 +110,7 @@ fn the_writes_of_one_protocol_never_compact_another() {
         for seat in ensemble.seats.values() {
             let state = seat.member.machine.state();
             assert!(state.compacted_of(TABLE) > old + 20, "{state:?}");
-            let row = state.get_at(ANNEX_TABLE, b"key", old).expect("it is not compacted");
+            let row = state.get_at(ANNEX_TABLE, b"key", old).expect("the revision is not compacted");
             assert_eq!(row.map(state::Row::version), Some(1));
         }
     }
@@ -171,7 +171,7 @@ fn compacted_history_is_freed_at_once_on_all_members_although_no_write_follows()
         }
         ensemble.pass(Duration::from_millis(300));
         for (id, seat) in &ensemble.seats {
-            let shown = &seat.published.as_ref().expect("it was published").state;
+            let shown = &seat.published.as_ref().expect("a state is published").state;
             assert!(shown.compacted() > 0 && shown.is_reclaimed(), "{id} shows {shown:?}");
         }
     }
@@ -190,7 +190,7 @@ fn a_burst_is_not_compacted_before_watchers_can_see_it() {
     // One turn makes all entries durable, and the next one commits them.
     ensemble.take_turns();
     ensemble.take_turns();
-    let shown = &ensemble.seat(own).published.as_ref().expect("it was published").state;
+    let shown = &ensemble.seat(own).published.as_ref().expect("a state is published").state;
     assert!(shown.revision() == next + 4 && shown.has_changes_from(TABLE, next));
 }
 
@@ -202,11 +202,11 @@ fn a_snapshot_follows_the_compaction_of_a_large_history() {
         ensemble.done(own, &Ask::Put(b"a", 50_000));
     }
     assert!(ensemble.seat(own).ordered.is_empty());
-    ensemble.seats.get_mut(&own).expect("it is a member").member.environment.options.limits.history_bytes = 1 << 20;
+    ensemble.seats.get_mut(&own).expect("the member exists").member.environment.options.limits.history_bytes = 1 << 20;
     fill(&mut ensemble, own, 1);
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(ensemble.seat(own).ordered.len(), 1);
-    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it is written");
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.history_bytes() <= 1 << 20, "a start loads {} bytes of history", saved.history_bytes());
 }
 
@@ -224,6 +224,6 @@ fn a_snapshot_follows_the_deletion_of_much_data() {
     }
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(ensemble.seat(own).ordered.len(), 1);
-    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("it is written");
+    let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.bytes() <= 16 << 20, "a start loads {} bytes of data", saved.bytes());
 }

@@ -14,9 +14,9 @@ fn three() -> Ensemble {
     Ensemble::new(3, Limits { auto_join: true, replace_after: REPLACE_AFTER, ..Limits::default() })
 }
 
-/// The request of an empty member that was refused under this member's ID and address.
+/// The join request of an empty member with the ID and address of `id`, after a peer has refused its folder.
 fn request_of(ensemble: &Ensemble, id: NodeId) -> JoinRequest {
-    let member = ensemble.seat(id).member.environment.options.own().expect("it is listed").clone();
+    let member = ensemble.seat(id).member.environment.options.own().expect("the member is listed").clone();
     JoinRequest { ensemble: "test".into(), member, is_refused: true }
 }
 
@@ -53,7 +53,7 @@ fn only_a_silent_member_at_the_same_address_is_replaced() {
 }
 
 #[test]
-fn no_member_joins_beside_one_that_knows_no_numbers() {
+fn no_member_joins_while_a_release_without_member_numbers_runs() {
     let mut ensemble = three();
     let old = ensemble.follower();
     introduce(&mut ensemble, Some(old));

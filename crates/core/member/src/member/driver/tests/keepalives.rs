@@ -1,4 +1,4 @@
-//! Keeping leases alive costs no entry of the log, and time in proportion to the leases that were heard.
+//! Tests of lease keepalives and expiry. A keepalive normally writes no log entry.
 
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ fn keepalives_cost_no_entry_and_keep_leases_for_ever() {
     assert!(left.iter().all(|&lease| state.lease(lease).is_none()));
 }
 
-/// All owners are gone at the same moment, and thousands of rows hang on each lease: one turn is not to delete them all.
+/// Many leases expire together, each with thousands of rows. One turn must not delete all of them.
 #[test]
-fn a_mass_expiry_goes_on_in_several_turns_however_much_hangs_on_each_lease() {
+fn a_mass_expiry_of_leases_with_many_rows_takes_several_turns() {
     const LEASES: i64 = 20;
     const ROWS: u64 = 2_000;
     let mut ensemble = Ensemble::new(3, Limits::default());
@@ -44,7 +44,7 @@ fn a_mass_expiry_goes_on_in_several_turns_however_much_hangs_on_each_lease() {
     }
     assert!(
         ensemble.seat(leader).member.environment.options.limits.deleted_per_turn as u64 >= ROWS,
-        "each goes in one turn"
+        "each lease fits one turn"
     );
     let logged = ensemble.seat(leader).logged;
     ensemble.pass(Duration::from_millis(4_900));
@@ -52,7 +52,7 @@ fn a_mass_expiry_goes_on_in_several_turns_however_much_hangs_on_each_lease() {
     ensemble.pass(Duration::from_secs(1));
     let state = ensemble.seat(leader).member.machine.state();
     assert_eq!((state.lease_count(), state.get(TABLE, &[1_i64.to_le_bytes(), [0; 8]].concat()).is_none()), (0, true));
-    assert_eq!(ensemble.seat(leader).logged - logged, 20, "each lease costs as much as a turn may");
+    assert_eq!(ensemble.seat(leader).logged - logged, 20, "each lease uses up one turn's budget");
 }
 
 #[test]
@@ -67,13 +67,13 @@ fn slow_heartbeats_let_no_lease_live_longer() {
     ensemble.done(leader, &Ask::Grant(1, 10_000));
     ensemble.pass(Duration::from_millis(9_900));
     assert_eq!(ensemble.seat(leader).member.machine.state().lease_count(), 1);
-    // One look at the clock and one slot of the queue later than its time.
+    // The expiry may be late by one tick and one slot of the deadline queue.
     ensemble.pass(Duration::from_millis(400));
     assert_eq!(ensemble.seat(leader).member.machine.state().lease_count(), 0);
 }
 
 #[test]
-fn a_long_lease_keeps_what_is_left_of_it_when_the_leader_changes() {
+fn a_long_lease_keeps_its_remaining_time_when_the_leader_changes() {
     const GRANTED_SECONDS: u64 = 600;
     const SILENT_SECONDS: u64 = 400;
     let mut ensemble = Ensemble::new(3, Limits::default());
@@ -92,17 +92,17 @@ fn a_long_lease_keeps_what_is_left_of_it_when_the_leader_changes() {
     let least = GRANTED_SECONDS - SILENT_SECONDS - 3;
     assert!((least..least + 3).contains(&seconds), "{seconds} seconds are left");
     ensemble.pass(Duration::from_secs(seconds + 2));
-    assert!(ensemble.seat(after).member.machine.state().lease(LeaseId(1)).is_none(), "its owner was silent to the end");
+    assert!(ensemble.seat(after).member.machine.state().lease(LeaseId(1)).is_none(), "the unrenewed lease expired");
 }
 
-/// What the log of this member says is left of the lease, in seconds.
+/// The remaining seconds of lease 1 according to this member's replicated state.
 fn known_to_the_log(ensemble: &Ensemble, id: NodeId) -> u64 {
     let lease = ensemble.seat(id).member.machine.state().lease(LeaseId(1)).expect("the lease is there");
     lease.remaining_milliseconds / 1000
 }
 
 #[test]
-fn an_owner_who_is_heard_while_leadership_is_handed_over_is_promised_nothing_that_the_next_leader_does_not_know() {
+fn a_renewal_during_a_leadership_transfer_is_known_to_the_next_leader() {
     const GRANTED_SECONDS: u64 = 600;
     let mut ensemble = Ensemble::new(3, Limits::default());
     let before = ensemble.leader();
@@ -110,7 +110,7 @@ fn an_owner_who_is_heard_while_leadership_is_handed_over_is_promised_nothing_tha
     ensemble.pass(Duration::from_secs(450));
     assert!(known_to_the_log(&ensemble, before) < 200);
 
-    // The successor has to catch up first, and its disk stands still for a moment.
+    // The successor must catch up first, and its disk stalls briefly.
     let after = ensemble.follower();
     ensemble.waiting.insert(after);
     ensemble.done(before, &Ask::Put(b"key", 10));
@@ -126,7 +126,7 @@ fn an_owner_who_is_heard_while_leadership_is_handed_over_is_promised_nothing_tha
 }
 
 #[test]
-fn a_lone_member_answers_the_owner_of_a_long_lease_once_its_log_has_what_it_says() {
+fn a_single_member_confirms_the_renewal_of_a_long_lease_once_it_is_durable() {
     let mut ensemble = Ensemble::new(1, Limits::default());
     let leader = ensemble.leader();
     ensemble.done(leader, &Ask::Grant(1, 600_000));

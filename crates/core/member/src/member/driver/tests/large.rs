@@ -1,4 +1,4 @@
-//! Changes that delete very many rows: they take many turns, in which everybody is heard, and are one step for all who read.
+//! Tests of large deletions. They take many turns, during which heartbeats continue, and are atomic for readers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::{Failure, Reason};
 
 const ROWS: u64 = 4_000;
 const PER_TURN: usize = 20;
-/// Many times the longest silence that any member bears, as a turn takes a hundredth of a second.
+/// The turns that a deletion takes. At 10 ms each, they last several election timeouts.
 const TURNS: u64 = ROWS / PER_TURN as u64;
 
 fn filled() -> Ensemble {
@@ -22,12 +22,12 @@ fn filled() -> Ensemble {
     ensemble
 }
 
-/// Posts a request without letting anything happen.
+/// Submits a request without running a turn.
 fn post(ensemble: &mut Ensemble, through: NodeId, tag: u64, ask: &Ask<'_>) {
     let event =
         Event::Submit { tag: RequestTag(tag), protocol: SHELF, client: 0, stream: STREAM, request: ask.encode() };
     let now = ensemble.now;
-    ensemble.seats.get_mut(&through).expect("it is a member").member.step(now, event);
+    ensemble.seats.get_mut(&through).expect("the member exists").member.step(now, event);
 }
 
 fn rows(ensemble: &Ensemble) -> Vec<u64> {
@@ -56,7 +56,7 @@ fn the_state_before_a_deletion_of_few_long_rows_is_freed_on_another_thread() {
 }
 
 #[test]
-fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
+fn a_large_deletion_takes_many_turns_and_is_atomic_on_all_members() {
     let mut ensemble = filled();
     let leader = ensemble.leader();
     let follower = ensemble.follower();
@@ -82,18 +82,18 @@ fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
         if turns == 100 {
             assert_eq!(ensemble.answers.get(&902), Some(&Ok(Answer::Barrier)), "reads go on");
         }
-        assert!(turns < 10 * TURNS, "it comes to an end");
+        assert!(turns < 10 * TURNS, "the deletion ends");
     }
     assert!(turns > 2 * TURNS, "the leader and then the others take {TURNS} turns each, not {turns} in all");
     assert_eq!(ensemble.answers.remove(&900), done());
     ensemble.pass(Duration::from_secs(1));
-    assert!(seen.is_subset(&[0, 1, ROWS].into()), "half a step was seen: {seen:?}");
+    assert!(seen.is_subset(&[0, 1, ROWS].into()), "a partial deletion was visible: {seen:?}");
     assert_eq!(rows(&ensemble), [1; 3]);
     let state = ensemble.seat(leader).member.machine.state();
     assert_eq!(
         (ensemble.leader(), ensemble.seat(leader).member.consensus.soft_state().term),
         (leader, term),
-        "nobody was elected"
+        "no election took place"
     );
     assert_eq!(state.revision(), revision + 2);
     let hashes: BTreeSet<u128> = ensemble.seats.values().map(|seat| seat.member.machine.state().hash()).collect();
@@ -102,12 +102,12 @@ fn deleting_very_many_rows_takes_many_turns_and_is_one_step_for_everybody() {
 }
 
 #[test]
-fn a_lease_with_very_many_rows_runs_out_in_one_step_and_nobody_keeps_it_any_more() {
+fn a_lease_with_many_rows_expires_atomically_and_cannot_be_renewed_meanwhile() {
     let mut ensemble = Ensemble::new(3, Limits { deleted_per_turn: PER_TURN, ..Limits::default() });
     let leader = ensemble.leader();
     ensemble.done(leader, &Ask::Grant(1, 5_000));
     ensemble.done(leader, &Ask::Attach(1, ROWS));
-    // Its owner is heard again when it is decided, but not written down, that it ends.
+    // The renewal arrives when the expiry is decided, but not yet logged.
     (0..520).for_each(|_| turn(&mut ensemble));
     assert_eq!(rows(&ensemble), [ROWS; 3]);
     ensemble
@@ -123,12 +123,12 @@ fn a_lease_with_very_many_rows_runs_out_in_one_step_and_nobody_keeps_it_any_more
     }
     assert_eq!(ensemble.answers.remove(&900), Some(Ok(Answer::Lease(None))));
     ensemble.pass(Duration::from_secs(5));
-    assert!(seen.is_subset(&[0, ROWS].into()), "half a step was seen: {seen:?}");
+    assert!(seen.is_subset(&[0, ROWS].into()), "a partial deletion was visible: {seen:?}");
     assert_eq!((rows(&ensemble), ensemble.leader()), (vec![0; 3], leader));
 }
 
 #[test]
-fn a_leader_that_goes_in_the_middle_leaves_nothing_of_a_large_change() {
+fn a_leader_change_leaves_no_part_of_an_unfinished_large_change() {
     let mut ensemble = filled();
     let leader = ensemble.leader();
     let follower = ensemble.follower();
@@ -136,12 +136,12 @@ fn a_leader_that_goes_in_the_middle_leaves_nothing_of_a_large_change() {
     (0..TURNS / 2).for_each(|_| turn(&mut ensemble));
     ensemble.step(leader, Event::Lead { tag: RequestTag(901), to: Some(follower) });
     assert_eq!(rows(&ensemble), [ROWS; 3]);
-    // Nothing of it was written down, so it is asked again, and done once.
+    // No part of the deletion was logged, so the request is retried and applied once.
     let mut turns = 0;
     while !ensemble.answers.contains_key(&900) {
         turn(&mut ensemble);
         turns += 1;
-        assert!(turns < 10 * TURNS, "it comes to an end");
+        assert!(turns < 10 * TURNS, "the deletion ends");
     }
     assert_eq!((ensemble.answers.remove(&900), ensemble.leader()), (done(), follower));
     ensemble.pass(Duration::from_secs(5));
@@ -149,7 +149,7 @@ fn a_leader_that_goes_in_the_middle_leaves_nothing_of_a_large_change() {
 }
 
 #[test]
-fn a_member_that_is_elected_with_a_large_change_to_apply_is_heard_meanwhile() {
+fn a_new_leader_sends_heartbeats_while_it_applies_a_large_change() {
     let mut ensemble = filled();
     let leader = ensemble.leader();
     post(&mut ensemble, leader, 900, &Ask::Clear);
@@ -161,7 +161,7 @@ fn a_member_that_is_elected_with_a_large_change_to_apply_is_heard_meanwhile() {
     while ensemble.seats.values().all(|seat| seat.member.leader.active().is_none()) {
         turn(&mut ensemble);
         turns += 1;
-        assert!(turns < 10 * TURNS, "nobody ever leads");
+        assert!(turns < 10 * TURNS, "no leader becomes active");
     }
     assert!(turns > TURNS, "{turns} turns");
     ensemble.pass(Duration::from_secs(5));
@@ -169,7 +169,7 @@ fn a_member_that_is_elected_with_a_large_change_to_apply_is_heard_meanwhile() {
 }
 
 #[test]
-fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
+fn a_revocation_in_steps_is_answered_after_the_last_step() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let through = ensemble.follower();
@@ -184,7 +184,7 @@ fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
         seen.insert(ensemble.seat(leader).member.machine.state().len(TABLE));
     }
     assert_eq!((ensemble.answers.remove(&900), seen), (done(), [0, 90, 100].into()));
-    // One whose leader is gone before the last of them knows that something was done, and not what.
+    // If the leader is lost before the last step, the outcome is unknown to the client.
     ensemble.done(leader, &Ask::Grant(2, 60_000));
     ensemble.done(leader, &Ask::Attach(2, 100));
     post(&mut ensemble, through, 901, &Ask::End(2, 10));
@@ -194,5 +194,5 @@ fn whoever_ends_a_lease_whose_rows_go_in_steps_is_answered_after_the_last() {
     assert_eq!(ensemble.answers.remove(&901), Some(Err(Failure::Unknown(Reason::LeaderLost))));
     ensemble.pass(Duration::from_secs(5));
     let state = ensemble.seat(through).member.machine.state();
-    assert_eq!((state.len(TABLE), state.lease_count()), (0, 0), "the next leader ends it");
+    assert_eq!((state.len(TABLE), state.lease_count()), (0, 0), "the next leader ends the lease");
 }

@@ -10,7 +10,7 @@ use crate::clock::MILLISECOND;
 use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, PeerMessage, Reason, Timing};
 
-/// How exactly time passes here.
+/// The resolution of the test clock.
 const TICK: Duration = Duration::from_millis(10);
 
 #[test]
@@ -21,7 +21,7 @@ fn a_read_through_a_follower_is_confirmed_by_its_leader() {
     ensemble.step(follower, Event::Barrier { tag: RequestTag(1) });
     assert_eq!(ensemble.answers.remove(&1), Some(Ok(Answer::Barrier)));
 
-    // Without a way to the leader nobody confirms, and nobody pretends to.
+    // Without a connection to the leader, the read cannot be confirmed and fails.
     ensemble.cut(follower, true);
     ensemble.step(follower, Event::Barrier { tag: RequestTag(2) });
     ensemble.pass(limits.request_timeout + Timing::default().heartbeat * 2);
@@ -33,11 +33,11 @@ fn a_leader_that_is_cut_off_stops_answering_within_an_election_timeout() {
     let limits = Limits::default();
     let mut ensemble = Ensemble::new(3, limits);
     let leader = ensemble.leader();
-    // Its messages vanish, and no connection breaks: nothing tells it but the silence.
+    // The leader's messages are dropped while its connections stay open, so only a timeout reveals the partition.
     ensemble.away.push(leader);
     ensemble.step(leader, Event::Barrier { tag: RequestTag(1) });
     ensemble.pass(Timing::default().election_max + TICK);
-    let status = ensemble.seat(leader).status.as_ref().expect("was told");
+    let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
     assert_eq!((status.leader, status.can_read, status.can_commit), (None, false, false));
     let why = ensemble.told(leader, DiaryKind::StepDown);
     assert!(why[0].contains("lost the quorum: contact to 1 of 3 voters"), "{why:?}");
@@ -50,7 +50,7 @@ fn a_leader_that_is_cut_off_stops_answering_within_an_election_timeout() {
 }
 
 #[test]
-fn a_leader_that_stood_still_is_deposed_once_and_its_successor_is_waited_for() {
+fn a_paused_leader_is_deposed_and_its_successor_gets_a_longer_timeout() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let first = ensemble.leader();
     let follower = ensemble.follower();
@@ -64,9 +64,9 @@ fn a_leader_that_stood_still_is_deposed_once_and_its_successor_is_waited_for() {
     assert!(ensemble.told(follower, DiaryKind::Patience)[0].contains(&format!("m{} paused for", first.0)));
 
     ensemble.stand_still(second, longest + TICK * 2);
-    assert_eq!(ensemble.leader(), second, "nobody asked for an election");
+    assert_eq!(ensemble.leader(), second, "no member campaigned");
     assert_eq!(ensemble.seat(follower).member.status().leader, Some(second));
-    // A connection that breaks is evidence, and needs no patience.
+    // A broken connection starts an election without the extended timeout.
     ensemble.cut(second, true);
     ensemble.pass(TICK * 10);
     assert_ne!(ensemble.seat(follower).member.status().leader, Some(second));
@@ -74,7 +74,7 @@ fn a_leader_that_stood_still_is_deposed_once_and_its_successor_is_waited_for() {
 }
 
 #[test]
-fn what_a_deposed_leader_never_read_is_asked_of_the_next_one() {
+fn a_request_that_a_deposed_leader_never_read_is_retried_with_the_next() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let first = ensemble.leader();
     let follower = ensemble.follower();
@@ -82,7 +82,7 @@ fn what_a_deposed_leader_never_read_is_asked_of_the_next_one() {
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     let tag = ensemble.asked;
     ensemble.pass(Timing::default().election_max + TICK * 2);
-    assert_eq!(ensemble.answers.get(&tag), None, "nobody knows yet");
+    assert_eq!(ensemble.answers.get(&tag), None, "the outcome is still open");
     ensemble.wake(first);
     ensemble.pass(TICK);
     assert_ne!(ensemble.leader(), first);
@@ -108,7 +108,7 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
     };
     let before = asked(&ensemble);
     let [(_, of_requests), .., (probe, _)] = before[..] else { panic!("a request and a probe: {before:?}") };
-    // It has read what comes in the other lane, and knows that it was deposed.
+    // The old leader has read the control lane, and knows that it was deposed.
     let message = PeerMessage::ForwardResponse { number: probe, outcome: LeaderResponse::Declined(Decline::NotLeader) };
     ensemble.step(follower, Event::Peer { from: first, message });
     let after = asked(&ensemble);
@@ -124,7 +124,7 @@ fn a_leader_counts_the_heartbeats_that_it_had_no_turn_for() {
     ensemble.pass(Duration::from_secs(2));
     assert_eq!(late(&ensemble, leader), 0);
     for times in 1..=2 {
-        // Nobody has a turn.
+        // Time passes without a turn on any member.
         ensemble.now.nanoseconds += 3 * u64::try_from(Timing::default().heartbeat.as_nanos()).expect("a short time");
         ensemble.step(follower, Event::Tick);
         ensemble.step(leader, Event::Tick);
@@ -132,9 +132,9 @@ fn a_leader_counts_the_heartbeats_that_it_had_no_turn_for() {
     }
 }
 
-/// Both lost their leader, and the time to campaign has come for both when the question of one reaches the other.
+/// Two followers have lost their leader. A vote request reaches one of them just when its own campaign is due.
 #[test]
-fn who_gives_its_vote_does_not_campaign_in_the_same_turn() {
+fn a_member_that_grants_a_vote_does_not_campaign_in_the_same_turn() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let voter = ensemble.follower();
@@ -142,7 +142,7 @@ fn who_gives_its_vote_does_not_campaign_in_the_same_turn() {
     ensemble.step(voter, Event::ConnectionLost(leader));
     ensemble.now.nanoseconds += 10 * MILLISECOND;
     let now = ensemble.now;
-    let seat = ensemble.seats.get_mut(&voter).expect("it is a member");
+    let seat = ensemble.seats.get_mut(&voter).expect("the member exists");
     seat.diary.clear();
     assert!(seat.member.deadline() <= now.nanoseconds);
     let marks = seat.member.raft().positions();
@@ -161,7 +161,7 @@ fn a_leader_that_is_to_stop_hands_over_first() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     ensemble.step(leader, Event::Resign);
-    assert_ne!(ensemble.leader(), leader, "it takes no time but that of the messages");
+    assert_ne!(ensemble.leader(), leader, "the transfer waits for no timer");
     let successor = ensemble.leader().0;
     let told = ensemble.told(leader, DiaryKind::Transfer);
     assert_eq!(told, [format!("transfers leadership to m{successor}: requested")]);
@@ -169,40 +169,40 @@ fn a_leader_that_is_to_stop_hands_over_first() {
 }
 
 #[test]
-fn who_lost_its_leader_and_is_not_elected_names_none() {
+fn a_partitioned_follower_reports_no_leader() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
-    let named = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("it was told").leader;
+    let named = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("a status exists").leader;
     assert_eq!(named(&ensemble), Some(leader));
     ensemble.cut(follower, true);
     ensemble.pass(Duration::from_secs(2));
-    assert_eq!(named(&ensemble), None, "the one it knew of is out of its reach");
+    assert_eq!(named(&ensemble), None, "the last known leader is unreachable");
     ensemble.cut(follower, false);
     ensemble.pass(Duration::from_secs(2));
     assert_eq!(named(&ensemble), Some(leader));
 }
 
-/// The process that led may have been started anew: whether it leads is known once it says so.
+/// The former leader may have restarted. Only a Raft message shows that it still leads.
 #[test]
-fn a_connection_to_who_led_makes_no_leader_of_it() {
+fn a_connection_to_the_former_leader_does_not_prove_its_leadership() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
-    let can_read = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("it was told").can_read;
+    let can_read = |ensemble: &Ensemble| ensemble.seat(follower).status.as_ref().expect("a status exists").can_read;
     assert!(can_read(&ensemble));
     ensemble.cut(follower, true);
     ensemble.pass(Duration::from_secs(2));
     assert!(!can_read(&ensemble));
     ensemble.step(follower, Event::Connected(leader));
-    assert!(!can_read(&ensemble), "nothing was heard of it yet");
+    assert!(!can_read(&ensemble), "the leader has sent no message yet");
     ensemble.cut(follower, false);
     ensemble.pass(Duration::from_secs(2));
     assert!(can_read(&ensemble));
 }
 
 #[test]
-fn what_was_decided_in_the_turn_in_which_leadership_is_handed_over_waits_for_what_comes_of_that() {
+fn a_decision_in_the_turn_of_a_leadership_transfer_waits_for_its_outcome() {
     let mut met = 0;
     for number in 0..50 {
         let mut ensemble = Ensemble::new(3, Limits::default());
@@ -212,12 +212,12 @@ fn what_was_decided_in_the_turn_in_which_leadership_is_handed_over_waits_for_wha
         let expired = |ensemble: &Ensemble| ensemble.seat(leader).member.status().expired.values().sum::<u64>();
         let before = expired(&ensemble);
         ensemble.now.nanoseconds += u64::try_from(TICK.as_nanos()).expect("a short time");
-        // The lease runs out in the very turn that begins to hand over.
+        // In one iteration, the lease expires in the same turn in which the transfer begins.
         ensemble.step(leader, Event::Lead { tag: RequestTag(9), to: None });
         met += expired(&ensemble) - before;
         ensemble.pass(Duration::from_secs(3));
         assert_ne!(ensemble.leader(), leader);
         assert_eq!(ensemble.answers.remove(&9).map(|answer| answer.is_ok()), Some(true));
     }
-    assert!(met > 0, "the lease ran out at another moment");
+    assert!(met > 0, "the lease never expired in the turn of the transfer");
 }

@@ -1,4 +1,4 @@
-//! Changes of the leader add a bounded time to a lease, and take none away.
+//! Tests that leader changes extend a lease by a bounded time, and never shorten it.
 
 use std::time::Duration;
 
@@ -6,7 +6,9 @@ use state::LeaseId;
 
 use super::{Ask, Ensemble, Event, Limits, RequestTag};
 
+/// A lease of the protocol with `LeaseRenewal::Confirmed`.
 const CONFIRMED: i64 = 1;
+/// A lease of the protocol with `LeaseRenewal::Logged`.
 const LOGGED: i64 = -1;
 
 type Change = fn(&mut Ensemble);
@@ -27,7 +29,8 @@ fn lose_leader(ensemble: &mut Ensemble) {
     ensemble.cut(ensemble.leader(), true);
 }
 
-/// The seconds until the only lease ends, with this change after each period. A lost leader is back within a second.
+/// Applies `change` every `period` seconds, and returns the seconds until the only lease expires. A partitioned leader
+/// reconnects within a second.
 fn life(ensemble: &mut Ensemble, period: u64, change: Change) -> u64 {
     for second in 1..300 {
         ensemble.pass(Duration::from_secs(1));
@@ -90,6 +93,6 @@ fn a_member_that_comes_back_learns_the_time_of_the_leases() {
         ensemble.cut(back, is_away);
         ensemble.pass(Duration::from_secs(seconds));
     }
-    let lease = ensemble.seat(back).member.machine.state().lease(LeaseId(LOGGED)).expect("it has not ended");
+    let lease = ensemble.seat(back).member.machine.state().lease(LeaseId(LOGGED)).expect("the lease has not expired");
     assert!(lease.remaining_milliseconds <= 86_381_000, "{lease:?}");
 }

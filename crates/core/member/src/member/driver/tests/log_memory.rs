@@ -1,4 +1,4 @@
-//! Entries leave memory once they are on the disk, and are read back for the members that need them.
+//! Tests of log eviction: durable entries leave memory, and are read back when a member needs them.
 
 use std::time::Duration;
 
@@ -36,21 +36,21 @@ impl LogOnDisk {
 
     pub(super) fn recovered(&self, limits: &Limits) -> Recovered<Batch> {
         let mut recovered = self.written.clone();
-        recovered.evict(usize::try_from(limits.log_memory_bytes).expect("it fits memory"));
+        recovered.evict(usize::try_from(limits.log_memory_bytes).expect("the limit fits usize"));
         recovered
     }
 }
 
 fn log(ensemble: &mut Ensemble, id: NodeId) -> &mut LogOnDisk {
-    &mut ensemble.seats.get_mut(&id).expect("it is a member").log
+    &mut ensemble.seats.get_mut(&id).expect("the member exists").log
 }
 
-/// Gives the reason for which the member stops.
+/// Fails the first stalled read, and returns the member's fatal error.
 fn fail_stalled_read(ensemble: &mut Ensemble, id: NodeId) -> String {
     let fetch = log(ensemble, id).stalled.take().expect("reads stall")[0];
-    let member = &mut ensemble.seats.get_mut(&id).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&id).expect("the member exists").member;
     member.step(ensemble.now, Event::Fetched { fetch, entries: Err("bad sector".into()) });
-    member.drain(ensemble.now).fatal.expect("it cannot go on")
+    member.drain(ensemble.now).fatal.expect("the member stops")
 }
 
 /// Three members that keep little of the log in memory.
@@ -60,7 +60,7 @@ fn ensemble(limits: Limits) -> Ensemble {
     ensemble
 }
 
-/// Some three times as much log as stays in memory. In the tests of `catch_up`, it calls for some six snapshots.
+/// Logs about three times [`KEPT`] bytes. In the tests of `catch_up`, that causes about six snapshots.
 pub(super) fn write(ensemble: &mut Ensemble) {
     let leader = ensemble.leader();
     for number in 0..100u64 {
@@ -92,7 +92,7 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
             let bytes = bytes_in_memory(&ensemble, id);
             assert!((KEPT..2 * KEPT).contains(&bytes), "{id} has {bytes} bytes of the log in memory");
             let on_disk = ensemble.seat(id).member.raft().status().base.index;
-            assert_eq!(on_disk, Index::ZERO, "its disk keeps all");
+            assert_eq!(on_disk, Index::ZERO, "the disk keeps the whole log");
         }
     }
 
@@ -120,7 +120,7 @@ fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_
     assert_eq!(hash(&ensemble, ensemble.leader()), before);
     write(&mut ensemble);
     let member = &ensemble.seat(slow).member;
-    assert!(member.machine.applied() == Index::ZERO && member.deadline() > 0, "it waits, and does not spin");
+    assert!(member.machine.applied() == Index::ZERO && member.deadline() > 0, "the member waits without spinning");
     assert!(bytes_in_memory(&ensemble, slow) < 2 * KEPT);
 
     let [fetch] = log(&mut ensemble, slow).stalled.take().unwrap()[..] else { panic!("one read at a time") };
@@ -158,7 +158,7 @@ fn requests_wait_while_a_window_of_committed_entries_waits_for_the_disk_of_the_l
     ensemble.waiting.insert(leader);
     let answered = (0..50).filter_map(|_| ensemble.ask(leader, &Ask::Put(b"key", KEPT / 8))).count();
     assert!(answered == 8 && bytes_in_memory(&ensemble, leader) < 2 * KEPT, "{answered}");
-    assert!(ensemble.seat(leader).member.deadline() > 0, "it does not spin");
+    assert!(ensemble.seat(leader).member.deadline() > 0, "the leader does not spin");
     ensemble.waiting.clear();
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(ensemble.answers.values().filter(|answer| answer.is_ok()).count(), 50 - answered);
@@ -185,7 +185,7 @@ fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
 }
 
 #[test]
-fn a_member_of_an_older_version_hears_nothing_that_it_does_not_know() {
+fn only_releases_that_support_the_held_message_receive_it() {
     for version in [HELD_VERSION - 1, HELD_VERSION] {
         let mut ensemble = ensemble(Limits::default());
         let leader = ensemble.leader();
@@ -247,11 +247,11 @@ fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_log_is_unreada
     let victim = ensemble.follower();
     write(&mut ensemble);
     write(&mut ensemble);
-    let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("one was written");
+    let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("a snapshot exists");
     assert!(meta.last.index < held_from(&ensemble, victim));
     log(&mut ensemble, victim).is_unreadable = true;
-    let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
-    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+    let member = &mut ensemble.seats.get_mut(&victim).expect("the member exists").member;
+    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "the bit exists");
     ensemble.step(victim, Event::Decayed);
     ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
     ensemble.pass(Duration::from_secs(1));
@@ -267,17 +267,17 @@ fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_i
     write(&mut ensemble);
     assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
 
-    // The order is not carried out, as if the snapshot took long.
+    // The test withholds the result, as if the snapshot took long to write.
     let now = ensemble.now;
-    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
     member.storage.snapshots.order_now();
     let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     write(&mut ensemble);
     assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
 
     let right = hash(&ensemble, alone);
-    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
-    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+    let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
+    assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "the bit exists");
     ensemble.step(alone, Event::Decayed);
     ensemble.step(alone, Event::SnapshotReceived { meta: order.meta, state: Box::new(order.state) });
     ensemble.step(alone, Event::SnapshotFailed { why: "its hash differs".into() });
@@ -292,13 +292,13 @@ fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
     let alone = ensemble.leader();
     write(&mut ensemble);
     let now = ensemble.now;
-    let member = &mut ensemble.seats.get_mut(&alone).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
     member.storage.snapshots.order_now();
     (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     member.step(now, Event::Decayed);
-    assert_eq!(member.drain(now).fatal, None, "it waits for its disk");
+    assert_eq!(member.drain(now).fatal, None, "the member waits for its disk");
     member.step(now, Event::SnapshotFailed { why: "its hash differs".into() });
-    let why = member.drain(now).fatal.expect("it cannot go on");
+    let why = member.drain(now).fatal.expect("the member stops");
     assert!(why.contains("restart this member"), "{why}");
 }
 

@@ -1,4 +1,4 @@
-//! Changes of the membership that are asked for while another one is under way.
+//! Tests of membership changes: removals, queued changes, address updates, and new members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::release::{QUESTIONS_VERSION, Release};
 use crate::roster::Roster;
 use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing, restored};
 
-/// Asks through one member for the removal of another, and goes on until there is an answer, and no turn further.
+/// Requests the removal of `id` through a member, and runs turns only until the reply arrives.
 pub(super) fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Result<Answer, Failure> {
     change(ensemble, through, MembershipChange::Remove { id })
 }
@@ -20,14 +20,14 @@ pub(super) fn remove(ensemble: &mut Ensemble, through: NodeId, id: NodeId) -> Re
 fn change(ensemble: &mut Ensemble, through: NodeId, change: MembershipChange) -> Result<Answer, Failure> {
     let now = ensemble.now;
     let tag = RequestTag(1);
-    let seat = ensemble.seats.get_mut(&through).expect("it is a member");
+    let seat = ensemble.seats.get_mut(&through).expect("the member exists");
     seat.member.step(now, Event::Change { tag, change });
     loop {
         let goes_on = ensemble.take_turns();
         if let Some(answer) = ensemble.answers.remove(&tag.0) {
             return answer;
         }
-        assert!(goes_on, "it is never answered");
+        assert!(goes_on, "the request gets no reply");
     }
 }
 
@@ -53,28 +53,28 @@ fn a_leader_that_is_removed_answers_before_it_goes_even_in_the_turn_of_a_heartbe
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let change = Event::Change { tag: RequestTag(1), change: MembershipChange::Remove { id: leader } };
-    ensemble.seats.get_mut(&leader).expect("it is a member").member.step(ensemble.now, change);
+    ensemble.seats.get_mut(&leader).expect("the member exists").member.step(ensemble.now, change);
     while ensemble.seat(leader).member.leader.is_active() {
         ensemble.now.nanoseconds = ensemble.now.nanoseconds.max(ensemble.seat(leader).member.deadline());
-        ensemble.seats.get_mut(&leader).expect("it is a member").member.step(ensemble.now, Event::Tick);
+        ensemble.seats.get_mut(&leader).expect("the member exists").member.step(ensemble.now, Event::Tick);
         ensemble.take_turns();
     }
     assert_eq!(ensemble.answers.remove(&1), Some(Ok(Answer::Changed { member: leader })));
 }
 
 #[test]
-fn a_removal_is_answered_when_those_who_stay_have_decided_it_alone() {
+fn a_removal_is_answered_after_the_joint_membership_has_ended() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
     assert_eq!(remove(&mut ensemble, leader, follower), Ok(Answer::Changed { member: follower }));
     let membership = ensemble.seat(leader).member.cluster.state.applied();
-    assert!(!membership.is_voter(follower), "it still counts: {membership}");
+    assert!(!membership.is_voter(follower), "the removed member still votes: {membership}");
 }
 
-/// After a restart nobody knows whether the end of the log is committed. Whoever is told that it was removed goes for good.
+/// After a restart, the commit index is unknown. A member that is reported as removed stops permanently.
 #[test]
-fn nobody_is_told_of_a_removal_that_may_never_be_committed() {
+fn an_uncommitted_removal_is_not_reported_to_the_removed_member() {
     const GUEST: NodeId = NodeId(4);
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
@@ -95,7 +95,7 @@ fn nobody_is_told_of_a_removal_that_may_never_be_committed() {
     assert_eq!(greeted(&ensemble), PeerKind::Removed);
 }
 
-/// What waits behind one change that is under way.
+/// The number of changes that may wait behind the current one.
 const WAITING: u64 = 64;
 
 #[test]
@@ -116,7 +116,7 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
 
     let now = ensemble.now;
     for (tag, change) in (1..).map(RequestTag).zip(changes) {
-        let seat = ensemble.seats.get_mut(&leader).expect("it is a member");
+        let seat = ensemble.seats.get_mut(&leader).expect("the member exists");
         seat.member.step(now, Event::Change { tag, change });
     }
     ensemble.settle();
@@ -130,10 +130,10 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
             ensemble.answers.get(&tag)
         );
     }
-    assert_eq!(ensemble.answers.get(&last), Some(&Ok(Answer::Refused(Refused::ChangeInFlight))), "one too many");
+    assert_eq!(ensemble.answers.get(&last), Some(&Ok(Answer::Refused(Refused::ChangeInFlight))), "the queue is full");
     let members = ensemble.seat(leader).member.cluster.state.members();
     assert_eq!(members.get(leader).map(|entry| u64::from(entry.address.priority)), Some(WAITING));
-    assert!(members.get(follower).is_none(), "it was removed");
+    assert!(members.get(follower).is_none(), "the follower was removed");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_member_takes_back_an_address_that_its_configuration_no_longer_has() {
     let client = [("off".to_owned(), "host:2181".to_owned())].into();
     let change = MembershipChange::Update { id: follower, name: None, peer: None, client, priority: None };
     let now = ensemble.now;
-    let seat = ensemble.seats.get_mut(&leader).expect("it is a member");
+    let seat = ensemble.seats.get_mut(&leader).expect("the member exists");
     seat.member.step(now, Event::Change { tag: RequestTag(1), change });
     ensemble.settle();
     ensemble.pass(Duration::from_secs(1));
@@ -169,7 +169,7 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
     for id in [told, untold] {
         ensemble.wipe(id);
     }
-    // One of them is told before the other is there, and the other one never.
+    // One member learns of the removal before the two connect. The other never learns of it.
     ensemble.step(told, Event::Removed { by: present });
     for (one, other) in [(told, untold), (untold, told)] {
         ensemble.step(one, Event::Connected(other));
@@ -178,10 +178,10 @@ fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
     for id in [told, untold] {
         assert_eq!(ensemble.seat(id).member.consensus.soft_state().leader, None, "{id} has a leader");
     }
-    // It can still become a member.
+    // The waiting member can still accept a new number.
     let now = ensemble.now;
     let number = NodeId(0x1_0002);
-    let member = &mut ensemble.seats.get_mut(&told).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&told).expect("the member exists").member;
     member.step(now, Event::Numbered { number });
     assert_eq!(member.drain(now).numbered, Some(number));
 }
@@ -191,16 +191,17 @@ fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
     let first = NodeId(1);
     let new = NodeId(2);
     let mut ensemble = Ensemble::new(1, Limits::default());
-    let seat = Ensemble::apart(2, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
+    let seat =
+        Ensemble::apart(2, Limits::default(), Timing::default()).seats.remove(&new).expect("the member is listed");
     let member = seat.member.environment.options.members[1].clone();
-    change(&mut ensemble, first, MembershipChange::Add { member, learner: false }).expect("it is added");
+    change(&mut ensemble, first, MembershipChange::Add { member, learner: false }).expect("the member is added");
     ensemble.seats.insert(new, seat);
     ensemble.connect(&[first, new]);
     for _ in 0..2 {
         ensemble.pass(Duration::from_secs(5));
         let membership = &ensemble.seat(new).member.cluster.state;
         assert!(membership.ensemble_id() != 0 && membership.applied().is_voter(new));
-        assert_eq!(membership.retires_at(), u64::MAX, "it takes itself for removed");
+        assert_eq!(membership.retires_at(), u64::MAX, "the member considers itself removed");
         ensemble.restart();
     }
 }
@@ -220,33 +221,34 @@ fn a_survivor_neither_stops_nor_follows_the_members_of_its_old_ensemble() {
     let survivor = peers_of(1);
     assert_eq!([3, 4].map(|old| survivor.classify(NodeId(old), OLD_ENSEMBLE)), [PeerKind::Unknown; 2]);
     assert_eq!(survivor.classify(NodeId(3), 0), PeerKind::Removed, "an emptied member must found no ensemble");
-    // A later member gets the same snapshot. It must still let in the leader of today.
+    // A member that joins later gets the same snapshot, but must still accept the current leader.
     assert_eq!(peers_of(2).classify(NodeId(4), 78), PeerKind::Newer);
 }
 
-/// The file of the new member lists a learner with which somebody runs a drill.
+/// The new member's configuration lists a learner that runs as a separate ensemble, in a recovery drill.
 #[test]
 fn another_ensemble_keeps_no_member_from_joining() {
     let first = NodeId(1);
     let new = NodeId(2);
     let drill = NodeId(3);
     let mut ensemble = Ensemble::new(1, Limits::default());
-    let mut seat = Ensemble::apart(3, Limits::default(), Timing::default()).seats.remove(&new).expect("it is listed");
+    let mut seat =
+        Ensemble::apart(3, Limits::default(), Timing::default()).seats.remove(&new).expect("the member is listed");
     seat.member.environment.options.join = true;
     let member = seat.member.environment.options.members[1].clone();
-    change(&mut ensemble, first, MembershipChange::Add { member, learner: true }).expect("it is added");
+    change(&mut ensemble, first, MembershipChange::Add { member, learner: true }).expect("the member is added");
     ensemble.seats.insert(new, seat);
     ensemble.wipe(new);
     ensemble.step(new, Event::Removed { by: drill });
 
-    // It has the leader's term, and none of its entries.
+    // The new member gets the leader's term, but no entries.
     ensemble.stalled_lanes.push((first, new, Lane::Bulk));
     ensemble.connect(&[first, new]);
     ensemble.pass(Duration::from_millis(500));
     let member = &ensemble.seat(new).member;
     assert!(!member.consensus.is_blank() && member.peers().ensemble_id == 0);
     ensemble.step(new, Event::Removed { by: drill });
-    assert_eq!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "it takes itself for removed");
+    assert_eq!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "the member considers itself removed");
 
     ensemble.stalled_lanes.clear();
     ensemble.cut(new, true);
@@ -254,7 +256,7 @@ fn another_ensemble_keeps_no_member_from_joining() {
     ensemble.pass(Duration::from_secs(5));
     assert_ne!(ensemble.seat(new).member.cluster.state.ensemble_id(), 0);
     ensemble.step(new, Event::Removed { by: first });
-    assert_ne!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "it ignores its own ensemble");
+    assert_ne!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "the member ignores its own ensemble");
 }
 
 #[test]

@@ -1,5 +1,7 @@
-//! A whole ensemble of members without disks and ways: what one says the others hear at once, what is written is durable
-//! at once. For what a member decides; what goes wrong between members is the simulator's.
+//! Tests of a member's decisions, and their harness: an ensemble in memory.
+//!
+//! Messages arrive at once and writes are durable at once, unless a test stalls them. Random faults are the simulator's
+//! job.
 
 mod bootstrap;
 mod catch_up;
@@ -42,7 +44,7 @@ use crate::{
 };
 
 const TABLE: TableId = TableId(0x10);
-/// Not every release has this one.
+/// A table that the first release lacks.
 const ANNEX_TABLE: TableId = TableId(0x80);
 const SPECS: [TableSpec; 2] = [
     TableSpec { id: TABLE, name: "shelf", history: History::Kept },
@@ -51,16 +53,16 @@ const SPECS: [TableSpec; 2] = [
 const SHELF: ProtocolId = ProtocolId(7);
 const ANNEX: ProtocolId = ProtocolId(8);
 const STREAM: StreamId = StreamId(1);
-/// The first ID of the leases whose ends are recorded.
+/// The expiry of a lease with this ID or a higher one is recorded in the decision log.
 const RECORDED: i64 = 1 << 40;
 
-/// No entry of these tests is larger.
+/// The size of the largest entry in these tests, in bytes.
 const LARGEST: u64 = 128 * 1024;
 
-/// A protocol with little to decide.
+/// The main test protocol: a small key-value store with leases.
 struct Shelf;
 
-/// Another protocol, which came later. Each of its requests is a key to put.
+/// A second test protocol, which the first release lacks. Each request is a key to put.
 struct Annex;
 
 impl Protocol for Annex {
@@ -90,33 +92,34 @@ fn protocols() -> Vec<Arc<dyn Protocol>> {
     vec![Arc::new(Shelf), Arc::new(Annex)]
 }
 
-/// Requests of the protocol.
+/// A request of [`Shelf`].
 enum Ask<'a> {
+    /// Puts a key with a value of the given length.
     Put(&'a [u8], usize),
     Delete(&'a [u8]),
-    /// Puts a small row that clients cannot do without.
+    /// Puts a small row as an essential request, which is exempt from the quota.
     Essential(&'a [u8]),
-    /// Grants a lease. One with a negative ID belongs to [`Annex`].
+    /// Grants a lease by ID and TTL in milliseconds. A lease with a negative ID belongs to [`Annex`].
     Grant(i64, u64),
-    /// Puts so many rows at once.
+    /// Puts the given number of rows in one transaction.
     Fill(u64),
-    /// Puts so many rows that end with a lease.
+    /// Attaches the given number of new rows to a lease.
     Attach(i64, u64),
     /// Deletes all rows.
     Clear,
-    /// Ends a lease: deletes so many of its rows, and leaves no time to the rest.
+    /// Sets a lease's TTL to zero, and deletes the given number of its rows. The expiry deletes the rest.
     End(i64, u64),
-    /// Puts so many rows in steps.
+    /// Puts the given number of rows in several steps.
     Spread(u64),
-    /// Reads all rows so many times, and puts a row that says at which revision.
+    /// Reads all rows the given number of times, and puts a row that holds the revision.
     Scan(u64),
-    /// Puts a row and panics, after so many scans.
+    /// Runs like `Scan`, and then panics.
     Panic(u64),
-    /// A sign of life: grants a lease anew.
+    /// A keepalive: grants a lease again, as an urgent request.
     Beat(i64, u64),
     /// Records a decision, and changes nothing else.
     Record,
-    /// Grants so many short leases whose ends are recorded.
+    /// Grants the given number of short leases whose expiry is recorded.
     RecordedLeases(u64),
 }
 
@@ -239,7 +242,7 @@ impl Protocol for Shelf {
     }
 }
 
-/// What stands around one member.
+/// One member with its simulated disk and its collected effects.
 struct Seat {
     member: Member,
     published: Option<Published>,
@@ -247,14 +250,14 @@ struct Seat {
     snapshot: Option<(SnapshotMeta, State)>,
     diary: Vec<DiaryEntry>,
     discarded: Vec<State>,
-    /// Entries that were given to the log.
+    /// The number of entries that were passed to the log.
     logged: usize,
     log: log_memory::LogOnDisk,
-    /// The writes that were handed out and are not durable, and where the log ends behind each.
+    /// The writes that are not durable yet, each with the last index of the log after it.
     writes: VecDeque<(Ticket, u64)>,
-    /// Where the log ends on the disk.
+    /// The last durable index.
     durable: u64,
-    /// Snapshots that were ordered.
+    /// The snapshots that the member has tried to write.
     ordered: Vec<SnapshotMeta>,
     request_traces: Vec<crate::RequestTrace>,
     entry_traces: Vec<crate::EntryTrace>,
@@ -264,26 +267,27 @@ struct Ensemble {
     seats: BTreeMap<NodeId, Seat>,
     now: Now,
     answers: BTreeMap<u64, Result<Answer, Failure>>,
+    /// The tag of the latest request.
     asked: u64,
-    /// Cut off from all others.
+    /// The members that are partitioned from all others.
     away: Vec<NodeId>,
-    /// Lanes that carry nothing, each with its sender and receiver.
+    /// The lanes that drop all messages, each with its sender and receiver.
     stalled_lanes: Vec<(NodeId, NodeId, raft::Lane)>,
-    /// Nothing becomes durable there.
+    /// The members whose disks stall, so that no write becomes durable.
     waiting: BTreeSet<NodeId>,
-    /// Those that have no turn, and what arrives there meanwhile.
+    /// The paused members, each with the events that have arrived during its pause.
     still: BTreeMap<NodeId, Vec<Event>>,
-    /// No snapshot can be written there.
+    /// The members whose snapshot writes fail.
     unsaved: BTreeSet<NodeId>,
-    /// While this is set, snapshots stay on their way: what happens when they arrive.
+    /// While this is `Some`, it holds back the events of snapshot deliveries.
     in_transit: Option<Vec<(NodeId, Event)>>,
-    /// Decisions for the background, which run at once unless they are held.
+    /// Background decisions, which run at once unless `holds_jobs` is set.
     jobs: Vec<(NodeId, Job)>,
     holds_jobs: bool,
 }
 
 impl Seat {
-    /// No promise without a disk: what a member says it holds is durable.
+    /// Whether `message` acknowledges only durable entries.
     fn promises_only_what_is_durable(&self, message: &PeerMessage) -> bool {
         match message {
             PeerMessage::Raft(Envelope { message: Message::AppendAccepted { matched }, .. }) => {
@@ -293,7 +297,7 @@ impl Seat {
         }
     }
 
-    /// The oldest write is durable.
+    /// Makes the oldest pending write durable.
     fn written(&mut self) -> Option<Ticket> {
         let (ticket, end) = self.writes.pop_front()?;
         self.durable = end;
@@ -302,12 +306,12 @@ impl Seat {
 }
 
 impl Ensemble {
-    /// So many members, all connected, one of which leads.
+    /// Starts connected members, and waits for a leader.
     fn new(members: u64, limits: Limits) -> Ensemble {
         Ensemble::timed(members, limits, Timing::default())
     }
 
-    /// The same with these times.
+    /// Like [`Ensemble::new`], with the given timing.
     fn timed(members: u64, limits: Limits, timing: Timing) -> Ensemble {
         let mut ensemble = Ensemble::apart(members, limits, timing);
         let ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
@@ -317,7 +321,7 @@ impl Ensemble {
         ensemble
     }
 
-    /// Each of these members learns of its connection with each other one.
+    /// Connects each pair of these members.
     fn connect(&mut self, ids: &[NodeId]) {
         for &one in ids {
             for &other in ids.iter().filter(|other| **other != one) {
@@ -326,7 +330,7 @@ impl Ensemble {
         }
     }
 
-    /// So many members with empty disks, which have just started.
+    /// Starts members with empty disks and without connections.
     fn apart(members: u64, limits: Limits, timing: Timing) -> Ensemble {
         let now = Now { nanoseconds: 1, unix_milliseconds: 1_700_000_000_000 };
         let addresses: Vec<MemberAddress> = (1..=members)
@@ -384,7 +388,7 @@ impl Ensemble {
         }
     }
 
-    /// All processes end, and are started again with their logs, which nobody has shortened, and without a state.
+    /// Restarts all members with an empty state. Their logs must not be compacted.
     fn restart(&mut self) {
         for (id, seat) in &mut self.seats {
             let before = &seat.member;
@@ -403,9 +407,9 @@ impl Ensemble {
         }
     }
 
-    /// A member starts with an empty data folder.
+    /// Restarts a member with an empty data folder.
     fn wipe(&mut self, id: NodeId) {
-        let seat = self.seats.get_mut(&id).expect("it is a member");
+        let seat = self.seats.get_mut(&id).expect("the member exists");
         let options = seat.member.environment.options.clone();
         let state = State::new(&SPECS);
         let recovered = Recovered::default();
@@ -417,7 +421,7 @@ impl Ensemble {
 
     fn leader(&self) -> NodeId {
         let leading = self.seats.iter().filter(|(_, seat)| seat.member.leader.is_active());
-        *leading.map(|(id, _)| id).next().expect("somebody leads")
+        *leading.map(|(id, _)| id).next().expect("the ensemble has a leader")
     }
 
     fn follower(&self) -> NodeId {
@@ -431,16 +435,16 @@ impl Ensemble {
 
     fn step(&mut self, id: NodeId, event: Event) {
         let now = self.now;
-        self.seats.get_mut(&id).expect("it is a member").member.step(now, event);
+        self.seats.get_mut(&id).expect("the member exists").member.step(now, event);
         self.settle();
     }
 
-    /// Lets everything happen that happens at this moment.
+    /// Runs turns until no event is left, without advancing the clock.
     fn settle(&mut self) {
         while self.take_turns() {}
     }
 
-    /// One turn of every member: what it owes is taken, and then done. Says whether there was anything.
+    /// Runs one turn of each member, and carries out the effects. Returns whether they caused any event.
     fn take_turns(&mut self) -> bool {
         let mut events: Vec<(NodeId, Event)> = Vec::new();
         for (&id, seat) in self.seats.iter_mut().filter(|(id, _)| !self.still.contains_key(id)) {
@@ -448,10 +452,10 @@ impl Ensemble {
             let effects = seat.member.drain(self.now);
             let took = seat.member.replayed() - replayed;
             let most = seat.member.environment.options.limits.entry_bytes as u64;
-            assert!(took <= 3 * most + LARGEST, "{id} applies {took} bytes in one turn, where {most} are to be enough");
+            assert!(took <= 3 * most + LARGEST, "{id} applies {took} bytes in one turn, with a budget of {most}");
             assert_eq!(effects.fatal, None, "{id} stops");
             for (to, message) in effects.send {
-                assert!(seat.promises_only_what_is_durable(&message), "{id} says {message:?}, {}", seat.durable);
+                assert!(seat.promises_only_what_is_durable(&message), "{id} sends {message:?}, {}", seat.durable);
                 if !self.stalled_lanes.contains(&(id, to, message.lane())) {
                     events.push((to, Event::Peer { from: id, message }));
                 }
@@ -503,7 +507,7 @@ impl Ensemble {
                 kept.push(event);
                 continue;
             }
-            // Who was added and has no seat is a machine that never came.
+            // An added member without a seat models a machine that never started.
             if let Some(seat) = self.seats.get_mut(&id) {
                 seat.member.step(self.now, event);
             }
@@ -511,7 +515,7 @@ impl Ensemble {
         something
     }
 
-    /// Cuts a member off from all others, or ends that.
+    /// Partitions a member from all others, or reconnects it.
     fn cut(&mut self, id: NodeId, away: bool) {
         self.away.retain(|other| *other != id);
         let is_there = |other: &NodeId| *other != id && !self.away.contains(other);
@@ -524,6 +528,7 @@ impl Ensemble {
         self.away.extend(away.then_some(id));
     }
 
+    /// Advances the clock in steps of 10 ms, and runs all turns that become due.
     fn pass(&mut self, time: Duration) {
         let end = self.now.nanoseconds + u64::try_from(time.as_nanos()).expect("a short time");
         while self.now.nanoseconds < end {
@@ -538,22 +543,22 @@ impl Ensemble {
         }
     }
 
-    /// A member has no turn for so long, and then hears all at once what it missed.
+    /// Pauses a member for `time`, and then resumes it.
     fn stand_still(&mut self, id: NodeId, time: Duration) {
         self.still.insert(id, Vec::new());
         self.pass(time);
         self.wake(id);
     }
 
-    /// A member that stood still hears all at once what it missed.
+    /// Resumes a paused member, and delivers all events that it missed.
     fn wake(&mut self, id: NodeId) {
         for event in self.still.remove(&id).into_iter().flatten().chain([Event::Tick]) {
-            self.seats.get_mut(&id).expect("it is a member").member.step(self.now, event);
+            self.seats.get_mut(&id).expect("the member exists").member.step(self.now, event);
         }
         self.settle();
     }
 
-    /// Sends a request through a member; its answer, if there is one at once.
+    /// Sends a request through a member. Returns the reply, if it arrives without advancing the clock.
     fn ask(&mut self, through: NodeId, ask: &Ask<'_>) -> Option<Result<Answer, Failure>> {
         self.asked += 1;
         let tag = RequestTag(self.asked);
@@ -563,10 +568,11 @@ impl Ensemble {
 
     /// Sends a request that must be decided at once.
     fn done(&mut self, through: NodeId, ask: &Ask<'_>) {
-        let answer = self.ask(through, ask).expect("it is answered at once");
+        let answer = self.ask(through, ask).expect("the reply arrives at once");
         assert_eq!(answer, Ok(Answer::Decided(Bytes::from_static(b"done"))));
     }
 
+    /// The texts of a member's diary entries of this kind.
     fn told(&self, id: NodeId, kind: DiaryKind) -> Vec<&str> {
         let entries = self.seat(id).diary.iter().filter(|entry| entry.kind == kind);
         entries.map(|entry| entry.text.as_str()).collect()

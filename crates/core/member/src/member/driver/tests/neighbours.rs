@@ -1,4 +1,4 @@
-//! One protocol beside another: long decisions, steps, floods and panics of the first do not keep the second waiting.
+//! Tests of isolation: long decisions, steps, floods and panics of one protocol do not delay another.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -33,13 +33,13 @@ fn shared(limits: Limits) -> Ensemble {
     ensemble
 }
 
-/// Posts a request through a follower, on a stream or with none, without letting anything happen.
+/// Submits a request through a follower without running a turn, and returns its tag. Stream 0 means no stream.
 fn post_to(ensemble: &mut Ensemble, protocol: ProtocolId, stream: u64, request: Bytes) -> u64 {
     ensemble.asked += 1;
     let tag = RequestTag(ensemble.asked);
     let through = ensemble.follower();
     let event = Event::Submit { tag, protocol, client: 1, stream: StreamId(stream), request };
-    ensemble.seats.get_mut(&through).expect("it is a member").member.step(ensemble.now, event);
+    ensemble.seats.get_mut(&through).expect("the member exists").member.step(ensemble.now, event);
     tag.0
 }
 
@@ -47,7 +47,7 @@ fn post(ensemble: &mut Ensemble, stream: u64, ask: &Ask<'_>) -> u64 {
     post_to(ensemble, SHELF, stream, ask.encode())
 }
 
-/// The answer, and the turns until it came.
+/// Runs turns until the reply arrives. Returns the reply and the number of turns.
 fn wait(ensemble: &mut Ensemble, tag: u64) -> (Result<Answer, Failure>, u64) {
     for turns in 0..2_000 {
         if let Some(answer) = ensemble.answers.remove(&tag) {
@@ -58,7 +58,8 @@ fn wait(ensemble: &mut Ensemble, tag: u64) -> (Result<Answer, Failure>, u64) {
     panic!("request {tag} is never answered");
 }
 
-/// Writes in the other protocol, one after the other, until `tag` is answered. Gives the number of writes and the longest wait.
+/// Writes sequentially in the second protocol until `tag` is answered. Returns the number of writes, and the longest
+/// wait in turns.
 fn write_beside(ensemble: &mut Ensemble, tag: u64) -> (u64, u64) {
     let mut writes = 0;
     let mut longest = 0;
@@ -80,7 +81,7 @@ fn work(ensemble: &Ensemble) -> ProtocolWork {
     ensemble.seat(ensemble.leader()).member.status().work[&SHELF]
 }
 
-/// The rows of the first protocol, once all members are equal.
+/// Asserts that all members converge, and returns the number of rows of the first protocol.
 fn rows_of_all(ensemble: &mut Ensemble) -> u64 {
     ensemble.pass(Duration::from_secs(2));
     let states = || ensemble.seats.values().map(|seat| seat.member.machine.state());
@@ -97,7 +98,7 @@ fn another_protocol_goes_on_while_very_many_rows_are_deleted_at_one_revision() {
     let (writes, longest) = write_beside(&mut ensemble, clear);
     assert!(writes >= 20 && longest <= QUIET_TURNS, "{writes} writes, of which one waited {longest} turns");
     assert_eq!((wait(&mut ensemble, clear).0, wait(&mut ensemble, behind).0), (done(), done()));
-    assert_eq!(rows_of_all(&mut ensemble), 1, "the later request of the stream came later");
+    assert_eq!(rows_of_all(&mut ensemble), 1, "the stream keeps its order");
     for seat in ensemble.seats.values() {
         let state = seat.member.machine.state();
         let deletions = state.changes(2).unwrap().filter(|change| change.after.is_none());
@@ -132,7 +133,7 @@ fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision
     ensemble.settle();
     assert_eq!(work(&ensemble).cost - before.cost, 400, "the core thread stops at four steps");
     let revision = |ensemble: &Ensemble| ensemble.seat(ensemble.leader()).member.machine.state().revision();
-    // The other protocol takes the revision of the first attempt. The second has room for 1,024 writes.
+    // The other protocol takes the revision of the first attempt. The second attempt leaves a gap for 1,024 writes.
     let mut reserved = 0;
     for writes in [1, 1_024] {
         reserved = revision(&ensemble) + writes;
@@ -169,7 +170,7 @@ fn a_follower_keeps_its_branch_when_the_next_delta_is_announced_before_the_commi
 }
 
 #[test]
-fn a_follower_that_stands_still_does_not_delay_a_deletion_for_which_all_protocols_wait() {
+fn a_paused_follower_does_not_delay_a_deletion_for_which_all_protocols_wait() {
     let mut ensemble = Ensemble::new(3, limits());
     introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
@@ -196,7 +197,7 @@ fn revisions_have_no_gap_while_no_other_protocol_writes() {
 }
 
 #[test]
-fn a_lease_does_not_end_while_its_sign_of_life_waits_for_the_background() {
+fn a_lease_does_not_expire_while_its_keepalive_waits_for_the_background() {
     let mut ensemble = shared(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(1, 500));
     ensemble.holds_jobs = true;
@@ -216,7 +217,7 @@ fn a_lease_ends_between_two_decisions_in_the_background() {
     let mut ensemble = shared(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(-1, 500));
     ensemble.holds_jobs = true;
-    // The first two come before the deadline, so each could be a renewal.
+    // The first two requests arrive before the deadline, so each could be a renewal.
     let long = [(1, 100), (2, 900), (3, 100)].map(|(byte, milliseconds)| {
         let tag = post_to(&mut ensemble, ANNEX, 0, vec![byte; 110_000].into());
         ensemble.pass(Duration::from_millis(milliseconds));
@@ -236,7 +237,7 @@ fn a_lease_with_logged_renewals_outlasts_the_requests_that_came_before_its_deadl
     let mut ensemble = shared(limits());
     let leader = ensemble.leader();
     ensemble.done(leader, &Ask::Grant(-1, 100));
-    // Each takes a whole turn.
+    // Each request takes a whole turn.
     for byte in 0..8 {
         let tag = RequestTag(9_000 + u64::from(byte));
         let request = vec![byte; 30_000].into();
@@ -305,7 +306,7 @@ fn a_step_that_the_quota_refuses_leaves_an_unknown_outcome() {
 }
 
 #[test]
-fn a_flood_delays_neither_another_protocol_nor_another_connection_nor_a_sign_of_life() {
+fn a_flood_delays_neither_another_protocol_nor_another_connection_nor_a_keepalive() {
     let mut ensemble = shared(Limits { entry_bytes: 16 * 1024, uncommitted_bytes: 256 * 1024, ..limits() });
     let flood = (0..400).map(|request| post(&mut ensemble, 1 + request % 4, &Ask::Put(b"flood", 4_000)));
     let last = flood.collect::<Vec<u64>>()[399];
@@ -323,7 +324,7 @@ fn a_flood_delays_neither_another_protocol_nor_another_connection_nor_a_sign_of_
 fn a_panic_fails_its_request_and_nothing_else() {
     let mut ensemble = shared(limits());
     let leader = ensemble.leader();
-    // One panics on the core thread, and one in the background.
+    // One request panics on the core thread, and one in the background.
     for scans in [0, 10] {
         let asks = [Ask::Put(b"before", 1), Ask::Panic(scans), Ask::Put(b"behind", 1)];
         let answers = asks.map(|ask| post(&mut ensemble, 1, &ask)).map(|tag| wait(&mut ensemble, tag).0);
@@ -344,6 +345,6 @@ fn a_leader_acts_as_one_only_while_a_majority_confirms_it() {
     assert_eq!(until(&ensemble, ensemble.follower()), 0);
     ensemble.still.insert(leader, Vec::new());
     ensemble.pass(Duration::from_millis(610));
-    assert!(ensemble.seat(leader).member.leader.is_active(), "it has not noticed anything");
+    assert!(ensemble.seat(leader).member.leader.is_active(), "the paused leader has not stepped down");
     assert!(until(&ensemble, leader) < ensemble.now.nanoseconds);
 }

@@ -12,7 +12,7 @@ use crate::{DiaryKind, FindingKind, PeerMessage, ProgressReport, Reason, Status}
 const SECOND: Duration = Duration::from_secs(1);
 const PUT: Ask<'static> = Ask::Put(b"key", 8);
 
-/// Members that know each other's release. The leader is the first.
+/// Starts members that know each other's release. The first returned ID is the leader's.
 fn start<const N: usize>() -> (Ensemble, [NodeId; N]) {
     let mut ensemble = Ensemble::new(N as u64, Limits::default());
     ensemble.tell_releases();
@@ -40,7 +40,7 @@ impl Ensemble {
         self.shown(id).findings.iter().map(|finding| (finding.member, finding.kind)).collect()
     }
 
-    /// Every write of every member takes this time, for ten writes.
+    /// Submits ten writes, each of which takes `time` on every disk.
     fn sync_slowly(&mut self, time: Duration) {
         for _ in 0..10 {
             self.waiting = self.seats.keys().copied().collect();

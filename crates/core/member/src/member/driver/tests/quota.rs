@@ -15,7 +15,7 @@ fn limits() -> Limits {
 fn refusal(answer: Option<Result<Answer, Failure>>) -> (u64, u64) {
     match answer {
         Some(Err(Failure::NotApplied(Reason::OverQuota { bytes, limit, .. }))) => (bytes, limit),
-        other => panic!("the quota stands against it, but the answer is {other:?}"),
+        other => panic!("expected a refusal by the quota, but got {other:?}"),
     }
 }
 
@@ -27,14 +27,14 @@ fn growth_is_refused_and_everything_else_goes_on_and_writes_resume_by_themselves
     ensemble.done(through, &Ask::Put(b"a", 1_500));
     assert!(ensemble.told(leader, DiaryKind::Quota).is_empty());
     ensemble.done(through, &Ask::Put(b"b", 1_500));
-    assert_eq!(ensemble.told(leader, DiaryKind::Quota).len(), 1, "the soft mark is told once");
+    assert_eq!(ensemble.told(leader, DiaryKind::Quota).len(), 1, "the soft limit is noted once");
     let (bytes, limit) = refusal(ensemble.ask(through, &Ask::Put(b"c", 1_500)));
     assert!(bytes > limit && limit == 4_000);
-    // The stream goes on, with what is left of the room.
+    // The stream continues, and can use the rest of the quota.
     ensemble.done(through, &Ask::Put(b"c", 900));
     refusal(ensemble.ask(through, &Ask::Put(b"d", 900)));
     refusal(ensemble.ask(leader, &Ask::Put(b"a", 2_500)));
-    // What is no larger, what clients cannot do without, and what makes room.
+    // Rewrites that do not grow, essential requests and deletions are accepted.
     ensemble.done(through, &Ask::Put(b"a", 1_500));
     ensemble.done(through, &Ask::Put(b"a", 1_400));
     for name in [b"e1", b"e2", b"e3", b"e4", b"e5", b"e6", b"e7"] {
@@ -45,10 +45,10 @@ fn growth_is_refused_and_everything_else_goes_on_and_writes_resume_by_themselves
     let state = ensemble.seat(leader).member.machine.state();
     assert!(state.bytes() < 4_000 && state.get(super::TABLE, b"b").is_none());
     ensemble.pass(std::time::Duration::from_secs(1));
-    let status = ensemble.seat(leader).status.as_ref().expect("it was told");
+    let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
     assert_eq!((status.counters.over_quota, status.quota_hard_bytes), (3, 4_000));
     let hashes: Vec<u128> = ensemble.seats.values().map(|seat| seat.member.machine.state().hash()).collect();
-    assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]), "nothing of what was refused is anywhere");
+    assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]), "refused writes leave no trace on any member");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn with_both_protocols(limits: Limits) -> Ensemble {
     ensemble
 }
 
-/// Has the second protocol put a key of this length.
+/// Puts a key of this length through the second protocol.
 fn put_in_annex(ensemble: &mut Ensemble, through: NodeId, length: usize) -> Option<Result<Answer, Failure>> {
     ensemble.asked += 1;
     let tag = RequestTag(ensemble.asked);
@@ -100,7 +100,7 @@ fn put_in_annex(ensemble: &mut Ensemble, through: NodeId, length: usize) -> Opti
 }
 
 fn text_of(answer: Option<Result<Answer, Failure>>) -> String {
-    answer.expect("it is answered").expect_err("it is refused").reason().to_string()
+    answer.expect("a reply arrives").expect_err("the request is refused").reason().to_string()
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn a_small_protocol_writes_up_to_its_reserve_when_another_has_filled_the_quota()
         text.contains(&format!("quota.hard_bytes = 4000. Bytes by protocol: shelf {shelf}, annex {annex}.")),
         "{text}"
     );
-    // The numbers of the row become wider, and the reserve of the other protocol does not count against that.
+    // Rewrites lengthen the row's encoded revision and version. The other protocol's reserve must not block them.
     for _ in 0..300 {
         ensemble.done(through, &Ask::Put(b"a", 3_980));
     }
@@ -215,7 +215,7 @@ fn all_rows_of_a_full_quota_can_be_written_again_and_growth_in_small_steps_ends(
         let rest = 3_990 - usize::try_from(ensemble.seat(own).member.machine.state().bytes()).unwrap();
         ensemble.done(own, &Ask::Put(b"a", rest));
         ensemble.done(own, &Ask::Fill(100));
-        assert!(ensemble.seat(own).member.machine.state().bytes() > 4_150, "the numbers are wider");
+        assert!(ensemble.seat(own).member.machine.state().bytes() > 4_150, "revisions and versions take more bytes");
         refusal(ensemble.ask(own, &Ask::Fill(101)));
         refusal(ensemble.ask(own, &Ask::Put(b"a", rest + 40)));
         for step in 1..200 {

@@ -7,22 +7,22 @@ use raft::Index;
 use super::{Ask, DiaryKind, Ensemble, Event, Limits, NodeId};
 use crate::member::Corruption;
 
-/// Within which a snapshot is begun.
+/// The time within which a due snapshot starts.
 const TURN: Duration = Duration::from_millis(200);
-/// Within which one that could not be written is tried again, and not more often.
+/// The time within which a failed snapshot is retried exactly once.
 const AGAIN: Duration = Duration::from_millis(3_100);
 
 fn segment() -> Corruption {
     Corruption::Segment { file: "segment 3".into(), what: "segment-3 at offset 4096: rotten".into() }
 }
 
-/// Behind which entry the log of this member begins.
+/// The index before the first entry of this member's log.
 fn base(ensemble: &Ensemble, id: NodeId) -> Index {
     let first = ensemble.seat(id).member.raft().entries_after(Index::ZERO).next();
     first.map_or(ensemble.seat(id).member.machine.applied(), |(index, _)| index.previous())
 }
 
-/// A member alone whose log begins behind a snapshot.
+/// A single member whose log is compacted.
 fn alone_behind_a_snapshot() -> (Ensemble, NodeId) {
     let mut ensemble = Ensemble::new(1, Limits { snapshot_log_bytes: 2_000, ..Limits::default() });
     let leader = ensemble.leader();
@@ -35,7 +35,7 @@ fn alone_behind_a_snapshot() -> (Ensemble, NodeId) {
 }
 
 #[test]
-fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
+fn a_damaged_segment_is_compacted_after_a_fresh_snapshot() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let victim = ensemble.follower();
@@ -49,40 +49,40 @@ fn a_damaged_segment_is_let_go_behind_a_fresh_snapshot() {
     let (meta, state) = ensemble.seat(victim).snapshot.as_ref().expect("a snapshot is written soon");
     assert_eq!((meta.last.index, state.hash()), (applied, ensemble.seat(victim).member.machine.state().hash()));
     assert_eq!(base(&ensemble, victim), applied, "nothing of the damaged log is needed any more");
-    assert_eq!(base(&ensemble, leader), Index::ZERO, "the others keep theirs");
+    assert_eq!(base(&ensemble, leader), Index::ZERO, "the other members keep their logs");
 
-    // It is told of until it is gone: that is one finding, and no further snapshot of the same state.
+    // The scrub reports the segment until it is removed. Repeated reports count once, and cause no further snapshot.
     ensemble.step(victim, Event::CorruptionFound(segment()));
     ensemble.pass(TURN);
-    let status = ensemble.seat(victim).status.as_ref().expect("it was told");
+    let status = ensemble.seat(victim).status.as_ref().expect("a status exists");
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 1));
     assert_eq!(ensemble.told(victim, DiaryKind::Damage).len(), 1);
     ensemble.step(victim, Event::CorruptionGone { file: "segment 3".into() });
-    let status = ensemble.seat(victim).status.as_ref().expect("it was told");
+    let status = ensemble.seat(victim).status.as_ref().expect("a status exists");
     assert_eq!((status.scrub.healed, status.scrub.damaged.len()), (1, 0));
     assert!(ensemble.told(victim, DiaryKind::Repaired)[0].contains("at offset 4096"));
     ensemble.done(leader, &Ask::Put(b"after", 1));
 }
 
 #[test]
-fn a_damaged_snapshot_is_written_anew_and_no_log_goes_on_its_word() {
+fn a_damaged_snapshot_is_replaced_and_permits_no_compaction() {
     let (mut ensemble, leader) = alone_behind_a_snapshot();
     let before = base(&ensemble, leader);
-    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
+    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("a snapshot exists");
     let what = "snapshot: block 3 is rotten, at byte 77".to_owned();
     let file = format!("snapshot-{:020}", meta.last.index.0);
     ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what }));
     ensemble.pass(TURN);
-    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("another one is written soon");
+    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("another snapshot is written soon");
     assert!(anew.last >= meta.last);
-    assert_eq!(base(&ensemble, leader), before, "the log reaches back to the last snapshot that is whole");
+    assert_eq!(base(&ensemble, leader), before, "the log reaches back to the last intact snapshot");
     assert!(ensemble.told(leader, DiaryKind::Damage)[0].contains("at byte 77"));
 }
 
 #[test]
-fn what_takes_the_place_of_a_damaged_snapshot_is_tried_until_it_is_written() {
+fn the_replacement_of_a_damaged_snapshot_is_retried_until_it_is_written() {
     let (mut ensemble, leader) = alone_behind_a_snapshot();
-    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("one was written");
+    let (meta, _) = ensemble.seats.get_mut(&leader).and_then(|seat| seat.snapshot.take()).expect("a snapshot exists");
     ensemble.unsaved.insert(leader);
     let file = format!("snapshot-{:020}", meta.last.index.0);
     ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what: "snapshot: rotten".into() }));
@@ -93,9 +93,9 @@ fn what_takes_the_place_of_a_damaged_snapshot_is_tried_until_it_is_written() {
     };
     assert_eq!(failed(&ensemble), 1);
     ensemble.pass(AGAIN);
-    assert_eq!(failed(&ensemble), 2, "not again and again, but again");
+    assert_eq!(failed(&ensemble), 2, "the snapshot is retried once per interval");
     ensemble.unsaved.clear();
     ensemble.pass(AGAIN);
-    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("nothing is logged, and it is written all the same");
+    let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("the retry needs no new entry");
     assert!(anew.last >= meta.last);
 }

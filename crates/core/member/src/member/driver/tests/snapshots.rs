@@ -6,7 +6,7 @@ use super::{Ask, Ensemble, Event, Limits, Member, SPECS, State, protocols};
 use crate::Batch;
 
 #[test]
-fn a_start_with_a_long_log_writes_no_state_down_before_it_has_one() {
+fn a_start_with_a_long_log_writes_no_snapshot_before_it_applies_entries() {
     let mut ensemble = Ensemble::new(1, Limits::default());
     let leader = ensemble.leader();
     for number in 0..20u64 {
@@ -21,7 +21,7 @@ fn a_start_with_a_long_log_writes_no_state_down_before_it_has_one() {
     let mut member = Member::restore(options, protocols(), recovered, State::new(&SPECS), ensemble.now, 1);
     let effects = member.drain(ensemble.now);
     assert_eq!((member.machine.applied(), effects.save_snapshot.is_some()), (Index::ZERO, false));
-    // It leads by itself, and then it has one.
+    // The member elects itself, and then applies its log.
     for _ in 0..100 {
         ensemble.now.nanoseconds += 50_000_000;
         member.step(ensemble.now, Event::Tick);
@@ -35,5 +35,5 @@ fn a_start_with_a_long_log_writes_no_state_down_before_it_has_one() {
             return;
         }
     }
-    panic!("as much is logged as calls for a snapshot, and none is written");
+    panic!("the log exceeds its limit, but no snapshot is written");
 }

@@ -1,4 +1,4 @@
-//! A member whose rows differ from the leader's notices, stops serving, gets others, and serves again.
+//! Tests of state repair: a diverged member detects the mismatch, stops serving, replaces its state, and serves again.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use super::{Ask, DiaryKind, Ensemble, Event, Failure, Limits, NodeId, RequestTag
 use crate::Reason;
 use crate::member::repair::digests::Divergence;
 
-/// Turns one bit of one row of this member's.
+/// Flips one bit of a row on this member.
 fn damage(ensemble: &mut Ensemble, id: NodeId, key: &[u8]) {
-    let member = &mut ensemble.seats.get_mut(&id).expect("it is a member").member;
-    assert!(member.damage(TABLE, key, 3, Damage::Divergence), "there is such a bit");
+    let member = &mut ensemble.seats.get_mut(&id).expect("the member exists").member;
+    assert!(member.damage(TABLE, key, 3, Damage::Divergence), "the bit exists");
 }
 
-/// Brings a follower out of step, and lets it heal while clients go on. `before` is what happens first.
+/// Runs `before`, damages a follower's state, and checks the repair while clients write.
 fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     let mut ensemble = Ensemble::new(3, limits);
     let leader = ensemble.leader();
@@ -27,7 +27,7 @@ fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     damage(&mut ensemble, victim, &7u64.to_le_bytes());
     let wrong = hash(&ensemble, victim);
 
-    // The next entry shows it, within a heartbeat; from then on nothing is served here.
+    // The next digest reveals the damage, and the follower stops serving.
     ensemble.done(leader, &Ask::Put(b"next", 10));
     let mut waited = Duration::ZERO;
     while ensemble.told(victim, DiaryKind::Divergence).is_empty() {
@@ -43,11 +43,11 @@ fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
     assert_ne!(hash(&ensemble, victim), wrong);
     assert_eq!(ensemble.seat(victim).member.machine.state().recompute_hash(), hash(&ensemble, victim));
-    let published = ensemble.seat(victim).published.as_ref().expect("it serves again");
+    let published = ensemble.seat(victim).published.as_ref().expect("the member serves again");
     assert_eq!(published.state.hash(), hash(&ensemble, leader));
-    let status = ensemble.seat(victim).status.as_ref().expect("it was told");
+    let status = ensemble.seat(victim).status.as_ref().expect("a status exists");
     assert!(!status.diverged && status.can_read && status.counters.healed == 1);
-    // What it has on disk now is right too.
+    // The snapshot on the follower's disk is correct too.
     let (_, kept) = ensemble.seat(victim).snapshot.as_ref().expect("a snapshot was written at once");
     assert_eq!(kept.recompute_hash(), kept.hash());
     assert!(kept.get(TABLE, &7u64.to_le_bytes()).is_some());
@@ -57,13 +57,13 @@ fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
 }
 
 #[test]
-fn a_member_heals_when_nobody_has_a_snapshot_yet() {
+fn a_state_is_repaired_when_no_member_has_a_snapshot_yet() {
     check(Limits::default(), |_| ());
 }
 
 #[test]
-fn a_member_heals_when_logs_begin_late() {
-    // A snapshot every few entries, so that the damaged state was written down, and the log begins behind older ones.
+fn a_state_is_repaired_when_the_logs_are_compacted() {
+    // A snapshot follows every few entries, so the damaged state reaches the disk and the log is compacted.
     check(Limits { snapshot_log_bytes: 600, ..Limits::default() }, |ensemble| {
         let leader = ensemble.leader();
         for number in 0..50u64 {
@@ -73,7 +73,7 @@ fn a_member_heals_when_logs_begin_late() {
 }
 
 #[test]
-fn a_member_heals_though_a_turn_applies_but_a_part_of_what_is_missing() {
+fn a_state_is_repaired_when_the_replay_takes_several_turns() {
     check(Limits { entry_bytes: 500, ..Limits::default() }, |ensemble| {
         let leader = ensemble.leader();
         for number in 0..200u64 {
@@ -83,19 +83,19 @@ fn a_member_heals_though_a_turn_applies_but_a_part_of_what_is_missing() {
 }
 
 #[test]
-fn a_member_that_heals_serves_nobody_and_does_not_campaign() {
+fn a_member_under_repair_serves_no_client_and_does_not_campaign() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let victim = ensemble.follower();
     ensemble.done(leader, &Ask::Put(b"key", 10));
     damage(&mut ensemble, victim, b"key");
-    // Cut off from the leader at the moment when it learns of it, so that it cannot heal.
+    // The member loses its connections when it detects the divergence, so the repair cannot finish.
     let index = ensemble.seat(leader).member.machine.applied().0;
     let hash = hash(&ensemble, leader);
     ensemble.done(leader, &Ask::Put(b"key", 10));
     let divergence = Divergence { index, own: !hash, others: hash };
     let now = ensemble.now;
-    let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
+    let member = &mut ensemble.seats.get_mut(&victim).expect("the member exists").member;
     member.diverged(now, divergence);
     member.connections.clear_connected();
     let published = ensemble.seat(victim).published.as_ref().map(|published| published.index);
@@ -108,13 +108,13 @@ fn a_member_that_heals_serves_nobody_and_does_not_campaign() {
     }
     let seat = ensemble.seat(victim);
     assert_eq!(seat.published.as_ref().map(|published| published.index), published, "nothing wrong is published");
-    let status = seat.status.as_ref().expect("it was told");
+    let status = seat.status.as_ref().expect("a status exists");
     assert!(status.diverged && !status.can_read && !status.can_commit);
     assert!(ensemble.told(victim, DiaryKind::Campaign).is_empty());
 }
 
 #[test]
-fn a_member_that_heals_and_is_made_leader_hands_leadership_on() {
+fn a_member_under_repair_that_is_made_leader_transfers_the_leadership() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let victim = ensemble.follower();
@@ -124,10 +124,10 @@ fn a_member_that_heals_and_is_made_leader_hands_leadership_on() {
     let right = hash(&ensemble, leader);
     let divergence = Divergence { index, own: !right, others: right };
     let now = ensemble.now;
-    ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
+    ensemble.seats.get_mut(&victim).expect("the member exists").member.diverged(now, divergence);
     ensemble.step(leader, Event::Lead { tag: RequestTag(1 << 32), to: Some(victim) });
     ensemble.pass(Duration::from_secs(8));
-    assert!(!ensemble.told(victim, DiaryKind::Campaign).is_empty(), "it was made leader");
+    assert!(!ensemble.told(victim, DiaryKind::Campaign).is_empty(), "the member was made leader");
     let after = ensemble.leader();
     ensemble.done(after, &Ask::Put(b"after", 10));
     ensemble.pass(Duration::from_millis(200));
@@ -136,14 +136,14 @@ fn a_member_that_heals_and_is_made_leader_hands_leadership_on() {
 }
 
 #[test]
-fn two_members_that_heal_do_not_hand_leadership_to_each_other_for_ever() {
+fn two_members_under_repair_do_not_pass_the_leadership_back_and_forth() {
     let mut ensemble = Ensemble::new(5, Limits::default());
     let first = ensemble.leader();
     let leader = NodeId(5);
     ensemble.step(first, Event::Lead { tag: RequestTag(1 << 31), to: Some(leader) });
     ensemble.pass(Duration::from_secs(1));
     ensemble.done(leader, &Ask::Put(b"key", 10));
-    // Each is the best placed in the eyes of the other.
+    // Raft on each victim would choose the other victim as successor.
     let victims = [NodeId(1), NodeId(2)];
     let index = ensemble.seat(leader).member.machine.applied().0;
     let right = hash(&ensemble, leader);
@@ -151,7 +151,7 @@ fn two_members_that_heal_do_not_hand_leadership_to_each_other_for_ever() {
     for &victim in &victims {
         damage(&mut ensemble, victim, b"key");
         let divergence = Divergence { index, own: !right, others: right };
-        ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
+        ensemble.seats.get_mut(&victim).expect("the member exists").member.diverged(now, divergence);
     }
     ensemble.step(leader, Event::Lead { tag: RequestTag(1 << 32), to: Some(victims[0]) });
     ensemble.pass(Duration::from_secs(8));
@@ -164,7 +164,7 @@ fn two_members_that_heal_do_not_hand_leadership_to_each_other_for_ever() {
 }
 
 #[test]
-fn a_member_that_heals_leads_for_a_moment_if_only_it_has_the_whole_log() {
+fn a_member_under_repair_leads_briefly_if_only_it_has_the_whole_log() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let victim = ensemble.follower();
@@ -177,7 +177,7 @@ fn a_member_that_heals_leads_for_a_moment_if_only_it_has_the_whole_log() {
     let right = hash(&ensemble, leader);
     let divergence = Divergence { index, own: !right, others: right };
     let now = ensemble.now;
-    ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
+    ensemble.seats.get_mut(&victim).expect("the member exists").member.diverged(now, divergence);
     ensemble.cut(leader, true);
     ensemble.cut(late, false);
     ensemble.pass(Duration::from_secs(20));
@@ -189,7 +189,7 @@ fn a_member_that_heals_leads_for_a_moment_if_only_it_has_the_whole_log() {
 }
 
 #[test]
-fn a_leader_that_is_wrong_steps_down_and_heals() {
+fn a_diverged_leader_steps_down_and_is_repaired() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let victim = ensemble.leader();
     for number in 0..20u64 {
@@ -197,9 +197,9 @@ fn a_leader_that_is_wrong_steps_down_and_heals() {
     }
     damage(&mut ensemble, victim, &7u64.to_le_bytes());
 
-    // Nothing more is written: the leader says what it has, and both others have something else.
+    // No write follows. The idle leader repeats its digest, and both followers have another hash.
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.told(victim, DiaryKind::Divergence).len(), 1, "it is noticed within a second");
+    assert_eq!(ensemble.told(victim, DiaryKind::Divergence).len(), 1, "detection takes under a second");
     ensemble.pass(Duration::from_secs(12));
     let leader = ensemble.leader();
     assert_ne!(leader, victim);
@@ -209,9 +209,9 @@ fn a_leader_that_is_wrong_steps_down_and_heals() {
     for id in (1..=3).map(NodeId) {
         let sound = ensemble.seat(id).member.machine.state().recompute_hash();
         assert_eq!((hash(&ensemble, id), sound), (hash(&ensemble, leader), hash(&ensemble, leader)));
-        let status = ensemble.seat(id).status.as_ref().expect("it was told");
+        let status = ensemble.seat(id).status.as_ref().expect("a status exists");
         assert!(!status.diverged && status.can_read);
-        assert_eq!(status.counters.healed, u64::from(id == victim), "whoever is right copies nothing");
+        assert_eq!(status.counters.healed, u64::from(id == victim), "only the diverged member is repaired");
         assert_eq!(ensemble.told(id, DiaryKind::Divergence).len(), usize::from(id == victim));
     }
 }
@@ -222,19 +222,19 @@ fn a_leader_that_is_wrong_soon_gives_up_a_successor_that_hangs() {
     let victim = ensemble.leader();
     let hung = ensemble.follower();
     ensemble.done(victim, &Ask::Put(b"key", 10));
-    // Its messages vanish, and no connection breaks.
+    // The follower's messages are dropped while its connections stay open.
     ensemble.away.push(hung);
     let index = ensemble.seat(victim).member.machine.applied().0;
     let own = hash(&ensemble, victim);
     let divergence = Divergence { index, own, others: !own };
     let now = ensemble.now;
-    ensemble.seats.get_mut(&victim).expect("it is a member").member.diverged(now, divergence);
+    ensemble.seats.get_mut(&victim).expect("the member exists").member.diverged(now, divergence);
     ensemble.pass(Duration::from_secs(2));
     assert!(![victim, hung].contains(&ensemble.leader()));
 }
 
 #[test]
-fn nobody_copies_a_state_that_only_its_leader_has() {
+fn no_member_copies_a_state_that_only_the_leader_has() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let followers: Vec<NodeId> = (1..=3).map(NodeId).filter(|id| *id != leader).collect();
@@ -244,22 +244,22 @@ fn nobody_copies_a_state_that_only_its_leader_has() {
     ensemble.cut(third, true);
     damage(&mut ensemble, leader, b"key");
 
-    // Two that differ, and nobody to judge: the follower serves nobody, and keeps what it has.
+    // Neither hash has a majority, so the follower stops serving but keeps its state.
     ensemble.pass(Duration::from_secs(3));
     assert_eq!(hash(&ensemble, witness), sound);
     assert_eq!(ensemble.told(witness, DiaryKind::Divergence).len(), 1);
-    let status = ensemble.seat(witness).status.as_ref().expect("it was told");
+    let status = ensemble.seat(witness).status.as_ref().expect("a status exists");
     assert!(status.diverged && !status.can_read && status.counters.healed == 0);
     assert!(ensemble.told(leader, DiaryKind::Divergence).is_empty());
 
-    // The third one settles it.
+    // The third member's hash decides the dispute.
     ensemble.cut(third, false);
     ensemble.pass(Duration::from_secs(15));
     assert_eq!(ensemble.told(leader, DiaryKind::Divergence).len(), 1);
     assert_eq!(ensemble.told(leader, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(leader).diary);
     for id in (1..=3).map(NodeId) {
         assert_eq!(hash(&ensemble, id), sound);
-        let status = ensemble.seat(id).status.as_ref().expect("it was told");
+        let status = ensemble.seat(id).status.as_ref().expect("a status exists");
         assert!(!status.diverged && status.can_read, "{id} serves");
         assert_eq!(status.counters.healed, u64::from(id == leader));
     }
@@ -279,17 +279,17 @@ fn of_two_the_leader_is_right() {
 }
 
 #[test]
-fn a_member_whose_memory_fails_goes_on_from_its_own_disk_alone_as_well() {
+fn a_memory_error_is_repaired_from_the_local_disk_even_without_peers() {
     for members in [1, 3] {
         let mut ensemble = Ensemble::new(members, Limits { snapshot_log_bytes: 2_000, ..Limits::default() });
         let victim = ensemble.leader();
         for number in 0..40u64 {
             ensemble.done(victim, &Ask::Put(&number.to_le_bytes(), 200));
         }
-        let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("one was written");
+        let (meta, state) = ensemble.seat(victim).snapshot.clone().expect("a snapshot exists");
         let right = hash(&ensemble, victim);
-        let member = &mut ensemble.seats.get_mut(&victim).expect("it is a member").member;
-        assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "there is such a bit");
+        let member = &mut ensemble.seats.get_mut(&victim).expect("the member exists").member;
+        assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "the bit exists");
         assert!(
             hash(&ensemble, victim) == right && ensemble.seat(victim).member.machine.state().recompute_hash() != right
         );
@@ -297,7 +297,7 @@ fn a_member_whose_memory_fails_goes_on_from_its_own_disk_alone_as_well() {
         ensemble.step(victim, Event::Decayed);
         ensemble.step(victim, Event::Barrier { tag: RequestTag(1 << 32) });
         assert_eq!(ensemble.answers.remove(&(1 << 32)), Some(Err(Failure::NotApplied(Reason::Diverged))));
-        assert!(ensemble.seat(victim).status.as_ref().expect("it was told").diverged);
+        assert!(ensemble.seat(victim).status.as_ref().expect("a status exists").diverged);
         ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
         ensemble.pass(Duration::from_secs(1));
         assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);

@@ -1,4 +1,4 @@
-//! Traces of slow requests and entries name the stage that took the time.
+//! Tests that the traces of slow requests and entries show the slow stage.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ fn the_number_of_a_forwarded_request_is_in_the_trace_of_its_entry() {
 }
 
 #[test]
-fn the_trace_of_an_entry_tells_the_leaders_disk_from_the_majority() {
+fn the_trace_of_an_entry_separates_the_leaders_disk_from_the_majority() {
     for (is_leader_stalled, expected) in [(true, [STALL_MILLISECONDS, 0]), (false, [0, STALL_MILLISECONDS])] {
         let ensemble = stalled(is_leader_stalled);
         let entry = &ensemble.seat(ensemble.leader()).entry_traces[0];

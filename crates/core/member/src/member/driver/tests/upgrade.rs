@@ -1,4 +1,4 @@
-//! Members of several releases in one ensemble: nothing new is used before all of them understand it.
+//! Tests of mixed releases: an ensemble uses no new feature before all members support it.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn mixed() -> Ensemble {
     ensemble
 }
 
-/// Everybody learns what release everybody else runs.
+/// Reports each member's release to all others. `old` poses as the first release.
 pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
     let ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
     for &one in &ids {
@@ -33,7 +33,7 @@ pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
     }
 }
 
-/// Asks for a key in the table that came later; the answer, if there is one by now.
+/// Submits a put of `key` through the second protocol, and returns the request's tag.
 pub(super) fn ask_annex(ensemble: &mut Ensemble, through: NodeId, key: &'static [u8]) -> u64 {
     ensemble.asked += 1;
     let tag = RequestTag(ensemble.asked);
@@ -49,22 +49,22 @@ fn finish(ensemble: &mut Ensemble, through: NodeId) -> Result<Answer, Failure> {
     let tag = ensemble.asked;
     ensemble.step(through, Event::FinishUpgrade { tag: RequestTag(tag) });
     ensemble.pass(Duration::from_secs(1));
-    ensemble.answers.remove(&tag).expect("it is answered")
+    ensemble.answers.remove(&tag).expect("a reply arrives")
 }
 
 fn level(ensemble: &Ensemble, id: NodeId) -> u16 {
     ensemble.seat(id).member.cluster.state.level().version
 }
 
-/// The version of deltas that a leader writes, as the last entry of a member's log has it.
+/// The format version of the last delta in a member's log.
 fn delta_version(ensemble: &Ensemble, id: NodeId) -> u8 {
     let entries = ensemble.seat(id).member.raft().entries_after(raft::Index::ZERO);
     let batches = entries.filter_map(|(_, entry)| match &entry.body {
         raft::Body::Command(batch) => batch.deltas().last().cloned(),
         _ => None,
     });
-    let last = batches.last().expect("something was written");
-    Delta::decode(&last).expect("it is a delta");
+    let last = batches.last().expect("the log holds a delta");
+    Delta::decode(&last).expect("the delta is valid");
     last[0]
 }
 
@@ -82,14 +82,14 @@ fn the_level_rises_by_itself_once_all_members_understood_it_for_long_enough() {
 
     introduce(&mut ensemble, None);
     ensemble.pass(SETTLE / 2);
-    assert_eq!(level(&ensemble, leader), 3, "each can still go back");
+    assert_eq!(level(&ensemble, leader), 3, "a downgrade is still possible");
     ensemble.pass(SETTLE);
     for id in [1, 2, 3].map(NodeId) {
         assert_eq!((level(&ensemble, id), delta_version(&ensemble, id)), (NEWEST_VERSION, 6));
         let backup = ensemble.seat(id).member.published().state.snapshot().next().unwrap();
         assert_eq!(backup[17], 4, "older releases refuse the backup of any member by its version");
         let peers = ensemble.seat(id).member.peers();
-        assert!(peers.level.check(&Release::first()).is_err(), "an older one is not let in any more");
+        assert!(peers.level.check(&Release::first()).is_err(), "an older release is refused");
     }
 }
 
@@ -107,7 +107,7 @@ fn an_upgrade_is_finished_once_no_member_is_older() {
     assert_eq!(level(&ensemble, follower), NEWEST_VERSION);
     let members = ensemble.seat(follower).member.cluster.state.members();
     assert!(members.list.iter().all(|member| member.release == env!("CARGO_PKG_VERSION")), "{members:?}");
-    // A member that comes later is told of the level by its log, and by a snapshot.
+    // A restarted member recovers the level from its log.
     ensemble.restart();
     ensemble.pass(Duration::from_secs(5));
     assert!([1, 2, 3].map(NodeId).iter().all(|id| level(&ensemble, *id) == NEWEST_VERSION));
@@ -122,7 +122,7 @@ fn a_new_table_is_used_once_all_members_have_it_and_requests_keep_their_order() 
     let unknown = Failure::NotApplied(Reason::UnknownProtocol(ProtocolName { id: ANNEX, name: Some("annex") }));
     assert_eq!(ensemble.answers.remove(&refused), Some(Err(unknown)));
     let snapshot: Vec<Bytes> = ensemble.seat(follower).member.machine.state().snapshot().collect();
-    State::restore(&SPECS[..1], &snapshot).expect("a release without the table reads it");
+    State::restore(&SPECS[..1], &snapshot).expect("a release without the table reads the snapshot");
 
     introduce(&mut ensemble, None);
     let leader = ensemble.leader();
@@ -133,12 +133,12 @@ fn a_new_table_is_used_once_all_members_have_it_and_requests_keep_their_order() 
         assert_eq!(ensemble.answers.remove(&tag), Some(Ok(Answer::Decided(Bytes::from_static(key)))));
     }
     let state = ensemble.seat(follower).member.machine.state();
-    let created = [b"b", b"c", b"d"].map(|key| state.get(ANNEX_TABLE, key).expect("it was put").created());
+    let created = [b"b", b"c", b"d"].map(|key| state.get(ANNEX_TABLE, key).expect("the row exists").created());
     assert!(created.is_sorted(), "{created:?}");
     assert_eq!(level(&ensemble, follower), NEWEST_VERSION);
     let table = ensemble.seat(follower).member.cluster.state.level().tables.first().copied();
     assert_eq!(table, Some(ANNEX_TABLE));
-    // It stays in use, although a member that has it is away.
+    // The table stays in use while a member is disconnected.
     ensemble.cut(follower, true);
     let asked = ask_annex(&mut ensemble, leader, b"e");
     ensemble.pass(Duration::from_millis(100));
@@ -184,6 +184,6 @@ fn an_absent_member_with_an_older_release_keeps_new_tables_out_of_use() {
     let leader = ensemble.leader();
     ensemble.cut(ensemble.follower(), true);
     let asked = ask_annex(&mut ensemble, leader, b"a");
-    let refusal = ensemble.answers.remove(&asked).expect("it is answered").expect_err("it is refused");
+    let refusal = ensemble.answers.remove(&asked).expect("a reply arrives").expect_err("the request is refused");
     assert!(refusal.to_string().contains("does not support annex yet"), "{refusal}");
 }

@@ -7,7 +7,7 @@ use crate::clock::MILLISECOND;
 
 const PUTS: u64 = 3_000;
 
-/// Three members that were all started again, with a log of which a turn applies a hundredth.
+/// Three restarted members, whose logs take about a hundred turns to apply.
 fn restarted() -> Ensemble {
     let limits = Limits { entry_bytes: 8_000, ..Limits::default() };
     let mut ensemble = Ensemble::new(3, limits);
@@ -19,7 +19,7 @@ fn restarted() -> Ensemble {
     ensemble
 }
 
-/// Gives every member a turn, each of which takes a hundredth of a second.
+/// Advances the clock by 10 ms, and runs one turn of each member.
 pub(super) fn turn(ensemble: &mut Ensemble) {
     ensemble.now.nanoseconds += 10 * MILLISECOND;
     ensemble.now.unix_milliseconds += 10;
@@ -41,7 +41,7 @@ fn leads(ensemble: &Ensemble) -> bool {
 }
 
 #[test]
-fn a_leader_with_a_long_log_to_apply_is_heard_meanwhile_and_stays_elected() {
+fn a_leader_with_a_long_log_to_apply_sends_heartbeats_and_stays_elected() {
     let mut ensemble = restarted();
     let mut elections = 0;
     let mut turns = 0;
@@ -50,9 +50,9 @@ fn a_leader_with_a_long_log_to_apply_is_heard_meanwhile_and_stays_elected() {
         let won = elected(&ensemble).len();
         turns = if won == elections { turns + 1 } else { 0 };
         elections = won;
-        assert!(turns < 1_000, "nobody ever leads");
+        assert!(turns < 1_000, "no leader becomes active");
     }
-    assert!(turns > 80, "{turns} turns are no longer than anybody waits for a leader that is silent");
+    assert!(turns > 80, "{turns} turns do not exceed the election timeout");
     let leader = ensemble.leader();
     let told = ensemble.told(leader, DiaryKind::Readiness);
     assert!(told[told.len() - 2].contains("applying log entries 1 to 30"), "{told:?}");
@@ -61,7 +61,7 @@ fn a_leader_with_a_long_log_to_apply_is_heard_meanwhile_and_stays_elected() {
 }
 
 #[test]
-fn what_is_asked_of_a_leader_before_it_can_decide_is_decided_later_in_order() {
+fn requests_during_the_warm_up_are_decided_later_in_order() {
     let mut ensemble = restarted();
     let mut asked = 0;
     while !leads(&ensemble) || asked < 10 {
@@ -72,7 +72,7 @@ fn what_is_asked_of_a_leader_before_it_can_decide_is_decided_later_in_order() {
         let request = Ask::Put(b"last", asked).encode();
         let tag = RequestTag(1_000_000 + asked as u64);
         let event = Event::Submit { tag, protocol: SHELF, client: 0, stream: STREAM, request };
-        ensemble.seats.get_mut(&through).expect("it is a member").member.step(ensemble.now, event);
+        ensemble.seats.get_mut(&through).expect("the member exists").member.step(ensemble.now, event);
     }
     ensemble.pass(std::time::Duration::from_secs(1));
     for number in 1..=asked as u64 {
@@ -80,6 +80,6 @@ fn what_is_asked_of_a_leader_before_it_can_decide_is_decided_later_in_order() {
         assert_eq!(answer, Some(Ok(Answer::Decided(Bytes::from_static(b"done")))), "request {number} of {asked}");
     }
     let leader = ensemble.leader();
-    let row = ensemble.seat(leader).member.machine.state().get(TABLE, b"last").expect("it was put");
+    let row = ensemble.seat(leader).member.machine.state().get(TABLE, b"last").expect("the row exists");
     assert_eq!(row.value().len(), asked);
 }
