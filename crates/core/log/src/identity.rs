@@ -182,7 +182,7 @@ pub fn open_log<S: Storage>(
         claim(&mut log, expected).map_err(|error| LogRefused { error, storage: None })?;
     }
     report.created = found.is_none();
-    report.identity_mended = found == Some(IdentityFound::Repaired);
+    report.identity_repaired = found == Some(IdentityFound::Repaired);
     report.ignored.retain(|name| name != FILE && *name != unfinished());
     Ok((log, report))
 }

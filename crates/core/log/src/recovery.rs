@@ -61,7 +61,7 @@ pub struct RecoveryReport {
     /// Segments whose damaged header was written anew from its copy.
     pub mended: Vec<String>,
     /// The identity file was damaged, and has been rewritten.
-    pub identity_mended: bool,
+    pub identity_repaired: bool,
     /// Files of the folder that are not the log's; they were left alone.
     pub ignored: Vec<String>,
 }
@@ -314,7 +314,7 @@ fn repair<S: Storage>(
         marked: outline.stop == Stop::Marked,
         cut,
         mended,
-        identity_mended: false,
+        identity_repaired: false,
         ignored: listing.ignored,
     };
     let active = Active {

@@ -19,7 +19,7 @@ pub struct Writer {
 }
 
 /// Payloads of at least this many bytes become a buffer of their own. Shorter ones are cheaper to copy.
-const LEND_FROM: usize = 1024;
+const ZERO_COPY_BYTES_MIN: usize = 1024;
 
 /// The initial capacity of a writer. The fields of most messages and records fit into it.
 const FIELD_BYTES: usize = 128;
@@ -69,7 +69,7 @@ impl Writer {
     pub fn payload(&mut self, value: &Bytes) {
         self.count(value.len());
         self.length += value.len();
-        if value.len() < LEND_FROM {
+        if value.len() < ZERO_COPY_BYTES_MIN {
             self.fields.put_slice(value);
         } else {
             self.parts.push(self.fields.split().freeze());

@@ -42,6 +42,6 @@ pub(crate) fn contain<T>(protocol: ProtocolId, cost: u64, call: impl FnOnce() ->
 }
 
 /// Evaluates a predicate of a protocol. A panic counts as `false`.
-pub(crate) fn holds(protocol: ProtocolId, question: impl FnOnce() -> bool) -> bool {
-    contain(protocol, u64::MAX, question).unwrap_or(false)
+pub(crate) fn holds(protocol: ProtocolId, predicate: impl FnOnce() -> bool) -> bool {
+    contain(protocol, u64::MAX, predicate).unwrap_or(false)
 }

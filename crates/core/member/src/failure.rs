@@ -92,8 +92,8 @@ pub enum Reason {
 
 impl Reason {
     /// [`Reason::OverQuota`] for this request. The member adds the details when it answers.
-    pub(crate) fn over_quota(question: &LeaderRequest, bytes: u64, limit: u64) -> Reason {
-        let protocol = if let LeaderRequest::Decide { protocol, .. } = question { Some(*protocol) } else { None };
+    pub(crate) fn over_quota(leader_request: &LeaderRequest, bytes: u64, limit: u64) -> Reason {
+        let protocol = if let LeaderRequest::Decide { protocol, .. } = leader_request { Some(*protocol) } else { None };
         Reason::OverQuota { bytes, limit, details: Box::new(QuotaRefusal { protocol, ..QuotaRefusal::default() }) }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The upper bound of each bucket, in microseconds. The list is the union of the bounds of all exported metrics, so
 /// each metric has exact counts. One more bucket holds all longer durations.
-const LONGEST: [u64; SIZES] = [
+const UPPER_BOUNDS: [u64; BUCKETS] = [
     100, 200, 400, 800, 1000, 1600, 2000, 3200, 4000, 5000, 6400, 8000, 10_000, 12_800, 16_000, 25_000, 25_600, 32_000,
     50_000, 51_200, 64_000, 100_000, 102_400, 128_000, 200_000, 204_800, 250_000, 256_000, 400_000, 409_600, 500_000,
     512_000, 800_000, 819_200, 1_000_000, 1_024_000, 1_600_000, 1_638_400, 2_048_000, 2_500_000, 3_200_000, 3_276_800,
@@ -13,32 +13,32 @@ const LONGEST: [u64; SIZES] = [
     51_200_000, 52_428_800,
 ];
 
-const SIZES: usize = 54;
+const BUCKETS: usize = 54;
 
 /// Counts of durations by bucket, and their sum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Histogram {
-    counts: [u64; SIZES + 1],
+    counts: [u64; BUCKETS + 1],
     nanoseconds: u64,
 }
 
 impl Default for Histogram {
     fn default() -> Self {
-        Histogram { counts: [0; SIZES + 1], nanoseconds: 0 }
+        Histogram { counts: [0; BUCKETS + 1], nanoseconds: 0 }
     }
 }
 
 impl Histogram {
     /// Records one duration.
     pub fn note(&mut self, nanoseconds: u64) {
-        self.counts[size(nanoseconds)] += 1;
+        self.counts[bucket(nanoseconds)] += 1;
         self.nanoseconds = self.nanoseconds.saturating_add(nanoseconds);
     }
 
     /// The number of durations up to `longest`, which is rounded up to the bound of its bucket.
     #[must_use]
     pub fn within(&self, longest: Duration) -> u64 {
-        self.counts[..=size(nanoseconds(longest))].iter().sum()
+        self.counts[..=bucket(nanoseconds(longest))].iter().sum()
     }
 
     /// The number of recorded durations.
@@ -50,7 +50,7 @@ impl Histogram {
     /// The durations that were noted after `earlier`, which is an older reading of the same histogram.
     #[must_use]
     pub fn since(&self, earlier: &Histogram) -> Histogram {
-        let counts = std::array::from_fn(|size| self.counts[size].saturating_sub(earlier.counts[size]));
+        let counts = std::array::from_fn(|bucket| self.counts[bucket].saturating_sub(earlier.counts[bucket]));
         Histogram { counts, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
     }
 
@@ -60,11 +60,11 @@ impl Histogram {
     pub fn percentile_microseconds(&self, percent: u64) -> Option<u64> {
         let rank = self.count().saturating_mul(percent).div_ceil(100).max(1);
         let mut seen = 0;
-        let size = self.counts.iter().position(|count| {
+        let bucket = self.counts.iter().position(|count| {
             seen += count;
             seen >= rank
         })?;
-        Some(LONGEST[size.min(SIZES - 1)])
+        Some(UPPER_BOUNDS[bucket.min(BUCKETS - 1)])
     }
 
     /// The sum of all durations, in seconds.
@@ -74,8 +74,8 @@ impl Histogram {
     }
 }
 
-fn size(nanoseconds: u64) -> usize {
-    LONGEST.partition_point(|longest| longest * 1000 < nanoseconds)
+fn bucket(nanoseconds: u64) -> usize {
+    UPPER_BOUNDS.partition_point(|longest| longest * 1000 < nanoseconds)
 }
 
 fn nanoseconds(duration: Duration) -> u64 {
@@ -85,13 +85,13 @@ fn nanoseconds(duration: Duration) -> u64 {
 /// A [`Histogram`] that several threads can update and read.
 #[derive(Debug)]
 pub struct SharedHistogram {
-    counts: [AtomicU64; SIZES + 1],
+    counts: [AtomicU64; BUCKETS + 1],
     nanoseconds: AtomicU64,
 }
 
 impl Default for SharedHistogram {
     fn default() -> Self {
-        SharedHistogram { counts: [const { AtomicU64::new(0) }; SIZES + 1], nanoseconds: AtomicU64::new(0) }
+        SharedHistogram { counts: [const { AtomicU64::new(0) }; BUCKETS + 1], nanoseconds: AtomicU64::new(0) }
     }
 }
 
@@ -99,14 +99,14 @@ impl SharedHistogram {
     /// Records one duration.
     pub fn note(&self, took: Duration) {
         let nanoseconds = nanoseconds(took);
-        self.counts[size(nanoseconds)].fetch_add(1, Ordering::Relaxed);
+        self.counts[bucket(nanoseconds)].fetch_add(1, Ordering::Relaxed);
         self.nanoseconds.fetch_add(nanoseconds, Ordering::Relaxed);
     }
 
     /// A copy of the current counts.
     #[must_use]
     pub fn read(&self) -> Histogram {
-        let counts = std::array::from_fn(|size| self.counts[size].load(Ordering::Relaxed));
+        let counts = std::array::from_fn(|bucket| self.counts[bucket].load(Ordering::Relaxed));
         Histogram { counts, nanoseconds: self.nanoseconds.load(Ordering::Relaxed) }
     }
 }
@@ -146,6 +146,6 @@ mod tests {
 
     #[test]
     fn bucket_bounds_are_sorted() {
-        assert!(LONGEST.is_sorted_by(|one, other| one < other));
+        assert!(UPPER_BOUNDS.is_sorted_by(|one, other| one < other));
     }
 }

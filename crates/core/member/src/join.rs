@@ -37,7 +37,7 @@ impl Display for JoinAnswer {
         match self {
             JoinAnswer::Adding => out.write_str("the leader adds this member"),
             JoinAnswer::Replacing => out.write_str("the leader removes the previous member with this ID"),
-            JoinAnswer::Waiting(why) => out.write_str(why),
+            JoinAnswer::Waiting(reason) => out.write_str(reason),
             JoinAnswer::NotLeader(Some(leader)) => write!(out, "the leader is {}", leader.name),
             JoinAnswer::NotLeader(None) => out.write_str("no leader"),
         }
@@ -62,13 +62,13 @@ pub fn cluster_mismatch(listed: &[(String, String)]) -> Option<String> {
 /// had a quorum at the recovery. `rivals` are the members of the old cluster that have a quorum now.
 #[must_use]
 pub fn drill_refusal(is_drill: bool, rivals: &[String]) -> Option<String> {
-    let why = match rivals.first() {
+    let reason = match rivals.first() {
         Some(name) => format!("has a quorum on {name}"),
         None if is_drill => "had a quorum at the recovery".to_owned(),
         None => return None,
     };
     Some(format!(
-        "this cluster is a drill: the cluster that it has left {why}. It adds no member by itself: use `conclave member add`"
+        "this cluster is a drill: the cluster that it has left {reason}. It adds no member by itself: use `conclave member add`"
     ))
 }
 
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn an_ensemble_never_shrinks_below_the_size() {
         let seats = [1, 4, 5].map(|id| Seat { id, is_voter: true, is_connected: true, is_leader: id == 1 });
-        assert!(next_removal(&seats, 3).is_err_and(|why| why.contains("shrink to 1 instead of 3")));
+        assert!(next_removal(&seats, 3).is_err_and(|reason| reason.contains("shrink to 1 instead of 3")));
         assert_eq!(next_removal(&seats, 5), Ok(None));
     }
 }

@@ -64,7 +64,7 @@ pub enum PeerMessage {
         /// The term of the addressed leader. A leader of another term has not seen the preceding requests.
         term: u64,
         /// The request.
-        question: LeaderRequest,
+        leader_request: LeaderRequest,
     },
     /// The leader's response to a forwarded request.
     ForwardResponse {
@@ -389,7 +389,7 @@ impl PeerMessage {
                 | PeerMessage::Repair(RepairMessage::Entries { entries, .. }) => {
                     entries.iter().map(Entry::weight).sum()
                 }
-                PeerMessage::Forward { question: LeaderRequest::Decide { request, .. }, .. } => request.len(),
+                PeerMessage::Forward { leader_request: LeaderRequest::Decide { request, .. }, .. } => request.len(),
                 PeerMessage::ForwardResponse { outcome: LeaderResponse::Decided { reply, .. }, .. } => reply.len(),
                 PeerMessage::Repair(RepairMessage::Inventory(inventory)) => size_of_val(inventory.spans.as_slice()),
                 PeerMessage::Announce { delta, .. } => delta.len(),
@@ -421,7 +421,7 @@ impl PeerMessage {
             | PeerMessage::Progress(_)
             | PeerMessage::HistoryRoom { .. }
             | PeerMessage::Space { .. } => Lane::Control,
-            PeerMessage::Forward { question: LeaderRequest::Decide { .. }, .. }
+            PeerMessage::Forward { leader_request: LeaderRequest::Decide { .. }, .. }
             | PeerMessage::BulkPing
             | PeerMessage::Repair(_)
             | PeerMessage::Announce { .. } => Lane::Bulk,

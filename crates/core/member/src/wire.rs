@@ -122,11 +122,11 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
             writer.u32(GROUP);
             write_envelope(writer, envelope);
         }
-        PeerMessage::Forward { number, term, question } => {
+        PeerMessage::Forward { number, term, leader_request } => {
             writer.u8(2);
             writer.u64(*number);
             writer.u64(*term);
-            write_leader_request(writer, question);
+            write_leader_request(writer, leader_request);
         }
         PeerMessage::ForwardResponse { number, outcome } => {
             writer.u8(3);
@@ -225,9 +225,11 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
             reader.u32()?;
             PeerMessage::Raft(read_envelope(reader)?)
         }
-        2 => {
-            PeerMessage::Forward { number: reader.u64()?, term: reader.u64()?, question: read_leader_request(reader)? }
-        }
+        2 => PeerMessage::Forward {
+            number: reader.u64()?,
+            term: reader.u64()?,
+            leader_request: read_leader_request(reader)?,
+        },
         3 => PeerMessage::ForwardResponse { number: reader.u64()?, outcome: read_outcome(reader)? },
         4 => {
             let count = reader.count(8)?;
@@ -355,9 +357,9 @@ fn write_vote(writer: &mut Writer, kind: u8, asked: Term, refusal: Option<VoteRe
             writer.flag(leader.is_some());
             writer.u64(leader.map_or(0, |leader| leader.0));
         }
-        Some(VoteRefusal::LogBehind { asker, own }) => {
+        Some(VoteRefusal::LogBehind { candidate, own }) => {
             writer.u8(3);
-            writer.log_id(asker);
+            writer.log_id(candidate);
             writer.log_id(own);
         }
         Some(VoteRefusal::VotedFor(other)) => {
@@ -381,7 +383,7 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
             let leader = reader.node()?;
             Some(VoteRefusal::LeaderAlive(known.then_some(leader)))
         }
-        3 => Some(VoteRefusal::LogBehind { asker: reader.log_id()?, own: reader.log_id()? }),
+        3 => Some(VoteRefusal::LogBehind { candidate: reader.log_id()?, own: reader.log_id()? }),
         4 => Some(VoteRefusal::VotedFor(reader.node()?)),
         5 => Some(VoteRefusal::Repairing(reader.log_id()?)),
         _ => return None,
@@ -389,8 +391,8 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
     Some((asked, refusal))
 }
 
-fn write_leader_request(writer: &mut Writer, question: &LeaderRequest) {
-    match question {
+fn write_leader_request(writer: &mut Writer, leader_request: &LeaderRequest) {
+    match leader_request {
         LeaderRequest::Decide { protocol, client, stream, request } => {
             if *client == 0 {
                 writer.u8(1);

@@ -273,7 +273,7 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
         Ok(Edit::Revoke { lease }) => change("revoke", String::new(), lease.0.to_string(), 0),
         Ok(Edit::Compact { revision: to }) => change("compact", String::new(), to.to_string(), 0),
         Ok(Edit::CompactTables { table, revision: to }) => change("compact", name(table), to.to_string(), 0),
-        Ok(Edit::Place { table, key, value, .. }) => change("place", name(table), escape(key), value.len()),
+        Ok(Edit::Import { table, key, value, .. }) => change("place", name(table), escape(key), value.len()),
         Ok(Edit::Withdraw { table, key }) => change("withdraw", name(table), escape(key), 0),
         Ok(Edit::Advance { revision: to }) => change("advance", String::new(), to.to_string(), 0),
         Err(malformed) => damage(malformed.to_string()),

@@ -39,7 +39,7 @@ impl State {
                 Edit::Put { table, .. }
                 | Edit::Delete { table, .. }
                 | Edit::DeleteMany { table, .. }
-                | Edit::Place { table, .. }
+                | Edit::Import { table, .. }
                 | Edit::Withdraw { table, .. }
                     if self.catalog().position(table).is_none() =>
                 {
@@ -74,7 +74,7 @@ impl State {
                     }
                     own_points[table.group()] = requested;
                 }
-                Edit::Place { table, key, value, numbers } => {
+                Edit::Import { table, key, value, numbers } => {
                     self.validate_import(table, key, value, numbers, revision)?;
                     has_imported = true;
                 }
@@ -184,7 +184,7 @@ impl State {
             }
             Edit::Compact { revision } => self.edit_compact(revision),
             Edit::CompactTables { table, revision } => self.edit_compact_tables(table, revision),
-            Edit::Place { table, key, value, numbers } => self.edit_import(table, key, value, numbers),
+            Edit::Import { table, key, value, numbers } => self.edit_import(table, key, value, numbers),
             Edit::Withdraw { table, key } => self.edit_withdraw(table, key),
             Edit::Advance { revision } => self.edit_advance(revision),
         }

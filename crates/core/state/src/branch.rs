@@ -121,7 +121,7 @@ fn table_of(edit: &Edit<'_>) -> Option<TableId> {
         Edit::Put { table, .. }
         | Edit::Delete { table, .. }
         | Edit::DeleteMany { table, .. }
-        | Edit::Place { table, .. }
+        | Edit::Import { table, .. }
         | Edit::Withdraw { table, .. } => Some(table),
         _ => None,
     }

@@ -77,7 +77,7 @@ const REVOKE: u8 = 6;
 const COMPACT: u8 = 7;
 const DELETE_MANY: u8 = 8;
 const DELETE_ATTACHED: u8 = 9;
-const PLACE: u8 = 10;
+const IMPORT: u8 = 10;
 const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
 const COMPACT_TABLES: u8 = 13;
@@ -186,7 +186,7 @@ pub enum Edit<'a> {
     /// Move the compaction point of this table's protocol.
     CompactTables { table: TableId, revision: u64 },
     /// Store an imported row with the revisions and the version that it had in another system.
-    Place { table: TableId, key: &'a [u8], value: &'a [u8], numbers: RowNumbers },
+    Import { table: TableId, key: &'a [u8], value: &'a [u8], numbers: RowNumbers },
     /// Remove a row during an import, without a trace in the feed or the history.
     Withdraw { table: TableId, key: &'a [u8] },
     /// Move on to a later revision than the next one.
@@ -314,14 +314,14 @@ fn decode_edit<'a>(input: &mut Input<'a>) -> Result<Edit<'a>, Malformed> {
             Edit::DeleteMany { table: TableId(input.byte()?), first: input.counted()?, rows: input.integer()? }
         }
         DELETE_ATTACHED => Edit::DeleteAttached { lease: decode_lease(input)?, rows: input.integer()? },
-        PLACE => {
+        IMPORT => {
             let table = TableId(input.byte()?);
             let lease = LeaseId(i64::from_le_bytes(input.array()?));
             let created = input.integer()?;
             let modified = input.integer()?;
             let version = input.integer()?;
             let numbers = RowNumbers { created, modified, version, lease };
-            Edit::Place { table, key: input.counted()?, value: input.counted()?, numbers }
+            Edit::Import { table, key: input.counted()?, value: input.counted()?, numbers }
         }
         WITHDRAW => Edit::Withdraw { table: TableId(input.byte()?), key: input.counted()? },
         ADVANCE => Edit::Advance { revision: input.integer()? },
@@ -434,9 +434,9 @@ impl DeltaBuilder {
         put_integer(&mut self.bytes, revision);
     }
 
-    pub(crate) fn place(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
+    pub(crate) fn import_row(&mut self, table: TableId, key: &[u8], value: &[u8], numbers: RowNumbers) {
         let RowNumbers { created, modified, version, lease } = numbers;
-        self.begin_edit(PLACE).push(table.0);
+        self.begin_edit(IMPORT).push(table.0);
         self.bytes.extend_from_slice(&lease.0.to_le_bytes());
         [created, modified, version].into_iter().for_each(|number| put_integer(&mut self.bytes, number));
         put_counted(&mut self.bytes, &[key]);
@@ -456,7 +456,7 @@ impl DeltaBuilder {
     fn begin_edit(&mut self, kind: u8) -> &mut Vec<u8> {
         assert!(!self.bytes.is_empty(), "an edit follows the header");
         self.edits = self.edits.checked_add(1).expect("fewer edits than a transaction has bytes");
-        if kind >= PLACE {
+        if kind >= IMPORT {
             let needed = if kind == COMPACT_TABLES { COMPACT_TABLES_VERSION } else { IMPORT_VERSION };
             self.bytes[VERSION_AT] = self.bytes[VERSION_AT].max(needed);
         }

@@ -127,15 +127,15 @@ impl State {
     /// Like [`State::changes_of`], but includes compacted changes that are not reclaimed yet. So a compaction does not
     /// cut off a running watch. Members differ in how much they have reclaimed. A protocol without tables has no
     /// changes.
-    pub fn changes_left_of(&self, table: TableId, from_revision: u64) -> Option<Changes<'_>> {
+    pub fn unreclaimed_changes_of(&self, table: TableId, from_revision: u64) -> Option<Changes<'_>> {
         self.has_changes_from(table, from_revision).then(|| Changes::new(self.feeds_of(table), |_| from_revision))
     }
 
-    /// [`State::get_at`] for each revision whose changes are [not reclaimed yet](State::changes_left_of).
+    /// [`State::get_at`] for each revision whose changes are [not reclaimed yet](State::unreclaimed_changes_of).
     ///
     /// # Errors
     /// The revision is reclaimed, an import has replaced the rows since, or the table keeps no old rows.
-    pub fn get_left_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
+    pub fn get_unreclaimed_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
         let rows = &self.tables()[self.position(table)];
         if rows.past.as_ref().is_some_and(|past| past.replaced_at < revision) && self.has_changes_from(table, revision)
         {
@@ -145,7 +145,7 @@ impl State {
         }
     }
 
-    /// Whether [`State::changes_left_of`] gives the changes.
+    /// Whether [`State::unreclaimed_changes_of`] gives the changes.
     pub fn has_changes_from(&self, table: TableId, from_revision: u64) -> bool {
         self.feeds_of(table).iter().all(|feed| feed.is_whole_from(from_revision))
     }

@@ -382,7 +382,7 @@ fn size(message: &PeerMessage) -> u64 {
             Message::AppendEntries { entries, .. } => entries.iter().map(Entry::weight).sum(),
             _ => 0,
         },
-        PeerMessage::Forward { question: LeaderRequest::Decide { request, .. }, .. } => request.len(),
+        PeerMessage::Forward { leader_request: LeaderRequest::Decide { request, .. }, .. } => request.len(),
         PeerMessage::Touch { leases } => leases.len() * size_of::<u64>(),
         _ => 0,
     };

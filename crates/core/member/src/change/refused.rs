@@ -70,7 +70,7 @@ impl Refused {
             | RaftRefusal::Overwritten
             | RaftRefusal::Covered => return None,
             RaftRefusal::ChangeInFlight => Refused::ChangeInFlight,
-            RaftRefusal::Invalid(why) => Refused::Invalid(why.to_string()),
+            RaftRefusal::Invalid(reason) => Refused::Invalid(reason.to_string()),
             RaftRefusal::NotCaughtUp(id) => Refused::NotCaughtUp(id),
             RaftRefusal::WouldLoseQuorum { healthy, needed } => {
                 Refused::WouldLoseQuorum { healthy: healthy as u64, needed: needed as u64 }
@@ -107,9 +107,9 @@ impl Refused {
             Refused::NoSuccessor(None) => code(13, &[]),
             Refused::NoSuccessor(Some(id)) => code(14, &[id.0]),
             Refused::TransferTimedOut(id) => code(15, &[id.0]),
-            Refused::Invalid(why) => {
+            Refused::Invalid(reason) => {
                 code(16, &[]);
-                writer.text(why);
+                writer.text(reason);
             }
         }
     }
@@ -170,7 +170,7 @@ impl Display for Refused {
             Refused::TransferTimedOut(id) => {
                 write!(f, "member {} did not take over within an election timeout", id_of(*id))
             }
-            Refused::Invalid(why) => f.write_str(why),
+            Refused::Invalid(reason) => f.write_str(reason),
         }
     }
 }

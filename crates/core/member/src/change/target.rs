@@ -32,14 +32,14 @@ pub(crate) struct ChangeContext {
 pub(crate) fn target(
     membership: &Membership,
     change: &MembershipChange,
-    circumstances: ChangeContext,
+    change_context: ChangeContext,
 ) -> Result<(Membership, NodeId), Refused> {
     let mut target = membership.clone();
     let mut roster = Roster::of(membership);
     roster.version += 1;
     roster.leaving = None;
     let id = match change {
-        MembershipChange::Add { member, learner } => add(&mut target, &mut roster, member, *learner, circumstances)?,
+        MembershipChange::Add { member, learner } => add(&mut target, &mut roster, member, *learner, change_context)?,
         MembershipChange::Promote { id } => {
             let id = present(membership, *id);
             promote(&mut target, id)?;
@@ -102,7 +102,7 @@ fn add(
     roster: &mut Roster,
     member: &MemberAddress,
     learner: bool,
-    circumstances: ChangeContext,
+    change_context: ChangeContext,
 ) -> Result<NodeId, Refused> {
     let wanted = member.id.0;
     if wanted > ID_MAX {
@@ -116,7 +116,7 @@ fn add(
     let id = if wanted == 0 { next_free(roster.last_id, is_taken) } else { next_number(wanted, roster.last_id) };
     // With a new number, votes and acknowledgements of a removed member never count for the new member.
     assert!(id.0 > roster.last_id, "the number {} was given before", id.0);
-    if id.0 > ID_MAX && roster.last_id <= ID_MAX && !circumstances.reuses_ids {
+    if id.0 > ID_MAX && roster.last_id <= ID_MAX && !change_context.reuses_ids {
         return Err(Refused::IdUsed { id: member.id, least: roster.last_id + 1 });
     }
     let member = MemberAddress { id, ..member.clone() };
@@ -124,14 +124,14 @@ fn add(
     if !learner && to_vote >= VOTERS_MAX {
         return Err(Refused::TooManyVoters { limit: VOTERS_MAX as u64 });
     }
-    if target.learners.len() >= circumstances.learners_max {
-        return Err(Refused::TooManyLearners { limit: circumstances.learners_max as u64 });
+    if target.learners.len() >= change_context.learners_max {
+        return Err(Refused::TooManyLearners { limit: change_context.learners_max as u64 });
     }
     target.learners.insert(id, Learner { promote: !learner });
     roster.last_id = id.0;
     roster.members.insert(
         id,
-        MemberRecord { added_unix_milliseconds: circumstances.unix_milliseconds, ..MemberRecord::default() },
+        MemberRecord { added_unix_milliseconds: change_context.unix_milliseconds, ..MemberRecord::default() },
     );
     update(target, roster, &member)?;
     Ok(id)
@@ -202,8 +202,8 @@ fn known(roster: &Roster, id: NodeId) -> Result<&MemberRecord, Refused> {
 fn check_text(text: &str) -> Result<(), Refused> {
     if text.trim().is_empty() || text.len() > TEXT_MAX || text.chars().any(char::is_control) {
         let shown: String = text.chars().take(80).collect();
-        let why = format!("{shown:?} is no name or address: 1 to {TEXT_MAX} bytes without control characters");
-        return Err(Refused::Invalid(why));
+        let reason = format!("{shown:?} is no name or address: 1 to {TEXT_MAX} bytes without control characters");
+        return Err(Refused::Invalid(reason));
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ fn samples() -> Vec<PeerMessage> {
         VoteRefusal::TermPassed(Term(8)),
         VoteRefusal::LeaderAlive(Some(NodeId(3))),
         VoteRefusal::LeaderAlive(None),
-        VoteRefusal::LogBehind { asker: id, own: id },
+        VoteRefusal::LogBehind { candidate: id, own: id },
         VoteRefusal::VotedFor(NodeId(2)),
         VoteRefusal::Repairing(id),
     ];
@@ -48,7 +48,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Forward {
             number: 3,
             term: 2,
-            question: LeaderRequest::Decide {
+            leader_request: LeaderRequest::Decide {
                 protocol: ProtocolId(1),
                 client: 5,
                 stream: StreamId::NONE,
@@ -68,7 +68,7 @@ fn samples() -> Vec<PeerMessage> {
         samples.push(raft(Message::RequestVoteResponse { asked: Term(7), refusal }));
     }
     let request = Bytes::from(vec![2; 2000]);
-    for question in [
+    for leader_request in [
         LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream: StreamId(9), request: request.clone() },
         LeaderRequest::Barrier,
         LeaderRequest::Lease { lease: LeaseId(-5), renew: true },
@@ -76,7 +76,7 @@ fn samples() -> Vec<PeerMessage> {
         LeaderRequest::Lead { to: None },
         LeaderRequest::Lead { to: Some(NodeId(4)) },
     ] {
-        samples.push(PeerMessage::Forward { number: 11, term: 7, question });
+        samples.push(PeerMessage::Forward { number: 11, term: 7, leader_request });
     }
     for outcome in [
         LeaderResponse::Decided { index: 9, reply: request },

@@ -75,7 +75,7 @@ impl Dispatcher {
     pub(super) fn pass(&self, view: &State) -> bool {
         let Ok(mut registry) = self.registry.try_lock() else { return false };
         if registry.has_watches() {
-            let Some(changes) = view.changes_left_of(self.table, registry.dispatched + 1) else { return false };
+            let Some(changes) = view.unreclaimed_changes_of(self.table, registry.dispatched + 1) else { return false };
             if changes.tables().enumerate().any(|(place, table)| place == PASSED_MAX || registry.is_watched(table)) {
                 return false;
             }
@@ -110,7 +110,7 @@ impl Dispatcher {
         if view.revision() < from {
             return true;
         }
-        let stopped_at = match view.changes_left_of(self.table, from) {
+        let stopped_at = match view.unreclaimed_changes_of(self.table, from) {
             Some(changes) => deliver(&mut registry, changes, unguarded, large, work),
             // A compaction or a snapshot has removed undispatched changes, so any watch may have missed some.
             None => {
@@ -153,7 +153,7 @@ fn deliver(
     let mut due = Due::default();
     let mut work_before = *work;
     while registry.has_watches()
-        && let Some((revision, change)) = changes.look()
+        && let Some((revision, change)) = changes.next_ref()
     {
         if revision != due.revision {
             unguarded.finish();

@@ -51,7 +51,7 @@ impl<'a> Unguarded<'a> {
             let changes = self.replaced.get(&key).map_or(&[][..], Vec::as_slice);
             if let Some((_, row)) = changes.get(changes.partition_point(|(before, _)| *before <= place)) {
                 notice.set_guard(row.clone());
-            } else if let Ok(row) = self.state.get_left_at(table, &key, notice.revision) {
+            } else if let Ok(row) = self.state.get_unreclaimed_at(table, &key, notice.revision) {
                 notice.set_guard(row.cloned());
             }
         }

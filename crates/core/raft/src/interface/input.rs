@@ -46,7 +46,7 @@ pub enum Input<P> {
     Compact(SnapshotMeta),
     /// Evict the entries up to this index from memory. Only durable entries are evicted, and on a leader only applied
     /// ones.
-    Forget(Index),
+    Evict(Index),
     /// The result of a read in [`Effects::fetch`](crate::Effects::fetch), without entries if it failed. After a
     /// failure, a peer gets a snapshot, but entries to apply are requested again. If those stay unreadable, the driver
     /// must stop.

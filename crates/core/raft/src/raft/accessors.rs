@@ -76,7 +76,7 @@ impl<P: Payload> Raft<P> {
         self.storage.log().id_at(self.storage.log().membership_index()).unwrap_or(self.storage.log().base())
     }
 
-    /// The index after which all entries are in memory. See [`Input::Forget`](crate::Input::Forget).
+    /// The index after which all entries are in memory. See [`Input::Evict`](crate::Input::Evict).
     #[must_use]
     pub fn held_from(&self) -> Index {
         self.storage.log().held_from().index

@@ -302,7 +302,7 @@ fn refusal_by_log<P: Payload>(storage: &Storage<P>, candidate_last: LogId) -> Op
     let own = storage.log().last();
     match storage.missing() {
         Some(missing) if candidate_last < missing => Some(VoteRefusal::Repairing(missing)),
-        _ => (candidate_last < own).then_some(VoteRefusal::LogBehind { asker: candidate_last, own }),
+        _ => (candidate_last < own).then_some(VoteRefusal::LogBehind { candidate: candidate_last, own }),
     }
 }
 

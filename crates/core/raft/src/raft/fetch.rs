@@ -24,7 +24,7 @@ impl<P: Payload> Raft<P> {
         self.storage.log().weight() + self.fetches.weight()
     }
 
-    /// The last index to evict with [`Input::Forget`](crate::Input::Forget), so that `kept` bytes stay in memory.
+    /// The last index to evict with [`Input::Evict`](crate::Input::Evict), so that `kept` bytes stay in memory.
     ///
     /// The limit is `lagging` bytes instead for entries that are still to be applied, or to be pipelined to a peer. A
     /// reader that already needs evicted entries does not get that limit.

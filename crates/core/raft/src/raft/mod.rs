@@ -118,7 +118,7 @@ impl<P: Payload> Raft<P> {
             Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
             Input::ReplicationStalled => self.replication_stalled(),
             Input::Compact(meta) => self.storage.compact(meta.last.index),
-            Input::Forget(index) => self.forget(index),
+            Input::Evict(index) => self.forget(index),
             Input::Fetched(fetch, entries) => self.fetched(&fetch, &entries),
             Input::Repair(span, entries) => self.repair(span, &entries),
             Input::InstallSnapshot(meta) => self.install(meta),

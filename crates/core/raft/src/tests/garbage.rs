@@ -81,7 +81,7 @@ fn inputs() -> impl Strategy<Value = Input<u8>> {
         1 => Just(Input::ReplicationStalled),
         1 => (0u64..5, any::<bool>()).prop_map(|(id, unfit)| Input::Unfit(NodeId(id), unfit)),
         1 => (ids(), memberships()).prop_map(|(last, membership)| Input::Compact(SnapshotMeta { last, membership })),
-        1 => numbers().prop_map(|index| Input::Forget(Index(index))),
+        1 => numbers().prop_map(|index| Input::Evict(Index(index))),
         1 => install,
         1 => (0u64..5, ids(), any::<bool>())
             .prop_map(|(to, at, delivered)| Input::SnapshotSent { to: NodeId(to), at, delivered }),

@@ -185,7 +185,7 @@ impl Walker {
             }
             Kind::Forget => {
                 let durable = self.cluster.members[&id].disk.durable().last().index;
-                self.cluster.input(id, Input::Forget(Index((durable.0 + 2).saturating_sub(self.random.below(5)))));
+                self.cluster.input(id, Input::Evict(Index((durable.0 + 2).saturating_sub(self.random.below(5)))));
                 let ahead = |raft: &Raft<String>| raft.held_from() > raft.status().base.index;
                 if self.cluster.is_running(id) && ahead(self.cluster.raft(id)) {
                     self.count("evicted");

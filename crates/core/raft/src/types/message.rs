@@ -106,7 +106,7 @@ pub enum VoteRefusal {
     /// The voter's log is more up to date than the candidate's.
     LogBehind {
         /// The candidate's last entry.
-        asker: LogId,
+        candidate: LogId,
         /// The voter's last entry.
         own: LogId,
     },
@@ -188,8 +188,8 @@ impl Display for VoteRefusal {
             Self::TermPassed(term) => write!(f, "it is already in term {term}"),
             Self::LeaderAlive(Some(leader)) => write!(f, "it still hears the leader {leader}"),
             Self::LeaderAlive(None) => f.write_str("a leader may exist that it has not heard yet"),
-            Self::LogBehind { asker, own } => {
-                write!(f, "its log ends at {own}, the asker's at {asker}")
+            Self::LogBehind { candidate, own } => {
+                write!(f, "its log ends at {own}, the asker's at {candidate}")
             }
             Self::VotedFor(other) => write!(f, "it voted for {other}"),
             Self::Repairing(lost) => {

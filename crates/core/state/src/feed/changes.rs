@@ -56,11 +56,11 @@ impl<'a> Changes<'a> {
 
     /// The table of each change. This is cheaper than the changes themselves.
     pub fn tables(mut self) -> impl Iterator<Item = TableId> {
-        std::iter::from_fn(move || self.look().map(|(_, change)| change.table))
+        std::iter::from_fn(move || self.next_ref().map(|(_, change)| change.table))
     }
 
     /// The next change and its revision, borrowed until the next call. Unlike `next`, this does not copy the key.
-    pub fn look(&mut self) -> Option<(u64, ChangeRef<'_>)> {
+    pub fn next_ref(&mut self) -> Option<(u64, ChangeRef<'_>)> {
         if self.others.is_empty() {
             let cursor = self.first.as_mut()?;
             return Some((cursor.peek()?.0, cursor.current.next()?));
@@ -101,6 +101,6 @@ impl Iterator for Changes<'_> {
     type Item = Change;
 
     fn next(&mut self) -> Option<Change> {
-        self.look().map(|(revision, change)| change.to_change(revision))
+        self.next_ref().map(|(revision, change)| change.to_change(revision))
     }
 }

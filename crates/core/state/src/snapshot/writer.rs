@@ -152,7 +152,7 @@ impl Blocks {
                 changes.skip_within(revision, skipped);
             }
             for change in std::mem::take(&mut skipped) + 1..=summary.changes {
-                self.change(block, revision, &changes.look().expect("the summary counted it").1);
+                self.change(block, revision, &changes.next_ref().expect("the summary counted it").1);
                 written += 1;
                 if block.len() >= PAYLOAD_BYTES || written >= CHANGES_PER_BLOCK {
                     let (revision, change) =

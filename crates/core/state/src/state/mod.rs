@@ -319,7 +319,7 @@ impl State {
         let mut created = 0;
         let mut deleted = 0;
         let mut changes = self.feed(table).changes(revision + 1);
-        while let Some((_, change)) = changes.look() {
+        while let Some((_, change)) = changes.next_ref() {
             if change.table != table || !within(change.key, from, to) {
                 continue;
             }

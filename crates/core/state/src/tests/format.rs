@@ -146,8 +146,10 @@ fn the_encoding_of_imported_rows_is_stable() {
     let mut transaction = state.begin(1_000);
     transaction.advance(300).expect("the revision is ahead");
     let numbers = RowNumbers { created: 2, modified: 290, version: 3, lease: LeaseId(-2) };
-    transaction.place(KEPT, b"a", b"first", numbers).expect("the row is valid");
-    transaction.place(EVENTS, b"/a", b"", RowNumbers { lease: LeaseId::NONE, ..numbers }).expect("the row is valid");
+    transaction.import_row(KEPT, b"a", b"first", numbers).expect("the row is valid");
+    transaction
+        .import_row(EVENTS, b"/a", b"", RowNumbers { lease: LeaseId::NONE, ..numbers })
+        .expect("the row is valid");
     transaction.withdraw(EVENTS, b"/a");
     let delta = transaction.finish().expect("the transaction wrote");
     let expected = concat!(

@@ -41,16 +41,18 @@ fn imported_rows_keep_their_numbers_and_later_writes_continue_them() {
     let placed = pair.write(|transaction| {
         transaction.advance(100).expect("the revision is ahead");
         // The last transaction grants this row's lease.
-        let first = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
-        let again = transaction.place(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
-        transaction.place(KEPT, b"a", b"", numbers(1, 100, 1, LeaseId::NONE)).expect("the row is valid");
-        transaction.place(EVENTS, b"c", b"", numbers(4, 4, 1, LeaseId::NONE)).expect("the row is valid");
+        let first = transaction.import_row(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
+        let again = transaction.import_row(KEPT, b"b", b"value", numbers(3, 90, 12, LEASE)).expect("the row is valid");
+        transaction.import_row(KEPT, b"a", b"", numbers(1, 100, 1, LeaseId::NONE)).expect("the row is valid");
+        transaction.import_row(EVENTS, b"c", b"", numbers(4, 4, 1, LeaseId::NONE)).expect("the row is valid");
         (first, again)
     });
     assert_eq!(placed, (true, false));
     pair.write(|transaction| {
         transaction.advance(100).expect("it is there already");
-        transaction.place(KEPT, b"b", b"later", numbers(3, 95, 13, LEASE)).expect("the row replaces the earlier one");
+        transaction
+            .import_row(KEPT, b"b", b"later", numbers(3, 95, 13, LEASE))
+            .expect("the row replaces the earlier one");
         assert!(transaction.withdraw(EVENTS, b"c") && !transaction.withdraw(EVENTS, b"c"));
     });
     assert_eq!((pair.0.revision(), pair.0.changes(0).expect("nothing is compacted").count()), (100, 0));
@@ -91,11 +93,11 @@ fn an_invalid_row_is_refused_and_changes_nothing() {
     for (created, modified, version) in [(0, 5, 1), (4, 3, 1), (2, 5, 0), (2, 5, u64::MAX)] {
         let numbers = numbers(created, modified, version, LeaseId::NONE);
         let refused =
-            pair.write(|transaction| transaction.place(KEPT, b"a", b"", numbers).expect_err("the row is invalid"));
+            pair.write(|transaction| transaction.import_row(KEPT, b"a", b"", numbers).expect_err("the row is invalid"));
         assert_eq!(refused, ImportError::Numbers { created, modified, version });
     }
     let late = numbers(2, 6, 1, LeaseId::NONE);
-    let refused = pair.write(|transaction| transaction.place(KEPT, b"a", b"", late).expect_err("it is too new"));
+    let refused = pair.write(|transaction| transaction.import_row(KEPT, b"a", b"", late).expect_err("it is too new"));
     assert_eq!(refused, ImportError::Revision { newest: 6, revision: 5 });
     assert_eq!(pair.0.hash(), before);
 }
@@ -118,7 +120,7 @@ fn an_import_hides_compacted_versions() {
         let revision = transaction.revision();
         transaction.compact(revision).expect("the revision is the newest");
         transaction.withdraw(KEPT, b"gone");
-        transaction.place(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("the row is valid");
+        transaction.import_row(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("the row is valid");
     });
     let imported_at = state.revision();
     write(&mut state, |transaction| transaction.put(KEPT, b"kept", b"later", LeaseId::NONE));

@@ -1,4 +1,4 @@
-//! Imports into a running state. [`Transaction::place`] stores a row with the revisions and the version that it had in
+//! Imports into a running state. [`Transaction::import_row`] stores a row with the revisions and the version that it had in
 //! another system. [`Transaction::withdraw`] removes a row.
 //!
 //! Neither enters the feed or the history, so clients must not use the table during an import. The last transaction
@@ -19,7 +19,7 @@ impl Transaction<'_> {
     ///
     /// # Panics
     /// If the table was not declared.
-    pub fn place(
+    pub fn import_row(
         &mut self,
         table: TableId,
         key: &[u8],
@@ -36,7 +36,7 @@ impl Transaction<'_> {
             return Ok(false);
         }
         self.open();
-        self.delta.place(table, key, value, numbers);
+        self.delta.import_row(table, key, value, numbers);
         self.state.edit_import(table, key, value, numbers);
         Ok(true)
     }

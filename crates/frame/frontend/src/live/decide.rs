@@ -194,7 +194,7 @@ fn put(
     for edit in edits {
         match *edit {
             Edit::Row { table, key, value, numbers } => {
-                let placed = transaction.place(table, key, value, numbers);
+                let placed = transaction.import_row(table, key, value, numbers);
                 let is_new = placed
                     .map_err(|error| format!("cannot import {}: {error}", shown(transaction.state(), table, key)))?;
                 changes.note(is_new, transaction.state(), table, key);

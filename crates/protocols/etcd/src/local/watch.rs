@@ -93,7 +93,7 @@ impl Watch {
         let view = self.member.view();
         let mut seen = 0;
         let mut last = 0;
-        for change in view.changes_left_of(KEYS, self.next).ok_or(Compacted(self.next))? {
+        for change in view.unreclaimed_changes_of(KEYS, self.next).ok_or(Compacted(self.next))? {
             if change.revision >= self.live_from {
                 break;
             }

@@ -58,7 +58,7 @@ fn may_have_existed(state: &State, missing: &BTreeMap<(TableId, Cow<'_, [u8]>), 
     let Some(oldest) = missing.values().min() else { return false };
     let Ok(mut changes) = state.changes_of(KEYS, oldest.saturating_add(1)) else { return true };
     let mut seen = 0_usize;
-    while let Some((revision, change)) = changes.look() {
+    while let Some((revision, change)) = changes.next_ref() {
         seen += 1;
         if seen > most || missing.get(&(change.table, change.key.into())).is_some_and(|watched| revision > *watched) {
             return true;

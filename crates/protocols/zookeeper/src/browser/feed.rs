@@ -33,7 +33,7 @@ pub(super) fn search(
         let first = last.saturating_sub(window - 1).max(oldest);
         let mut changes = state.changes_of(NODES, first).ok()?;
         let mut found = Vec::new();
-        while let Some((revision, change)) = changes.look().filter(|(revision, _)| *revision <= last) {
+        while let Some((revision, change)) = changes.next_ref().filter(|(revision, _)| *revision <= last) {
             cost += 1 + change.key.len() / KEY_BYTES_PER_COST;
             if cost > cost_max && window > 1 {
                 return Some(last);

@@ -52,7 +52,7 @@ impl Ahead {
         if !ahead.is_whole {
             match ahead.incremental.go_on(environment.options.limits.deleted_per_turn.max(1) as u64) {
                 Ok(is_whole) => ahead.is_whole = is_whole,
-                Err(why) => environment.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0)),
+                Err(reason) => environment.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {reason}", index.0)),
             }
         }
         self.entry.as_ref().is_some_and(|ahead| ahead.is_whole)

@@ -85,7 +85,7 @@ impl Announcements {
         if branch.go_on(environment.options.limits.deleted_per_turn.max(1) as u64) {
             environment.effects.send.push((announced.leader, PeerMessage::Branched { after: announced.after }));
         } else {
-            environment.hurried = true;
+            environment.needs_next_turn = true;
         }
     }
 

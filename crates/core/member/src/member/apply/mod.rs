@@ -73,16 +73,16 @@ impl StateMachine {
         leading_term: Option<Term>,
         replaces_state: bool,
     ) -> usize {
-        let marks = raft.positions();
+        let positions = raft.positions();
         // A snapshot may have overtaken the entry that was being prepared.
-        self.ahead.drop_through(marks.applied);
-        let adopts = marks.leads && leading_term == Some(marks.ballot.term);
-        if adopts || most == 0 || marks.applied >= marks.commit || replaces_state {
+        self.ahead.drop_through(positions.applied);
+        let adopts = positions.leads && leading_term == Some(positions.ballot.term);
+        if adopts || most == 0 || positions.applied >= positions.commit || replaces_state {
             return most;
         }
         let mut weight = 0usize;
         let mut next = None;
-        for (index, entry) in raft.unapplied().take_while(|(index, _)| *index <= marks.commit) {
+        for (index, entry) in raft.unapplied().take_while(|(index, _)| *index <= positions.commit) {
             if weight > 0 && weight.saturating_add(entry.weight()) > most {
                 return most;
             }
@@ -131,8 +131,8 @@ impl StateMachine {
         self.replayed += body.weight() as u64;
         if let Some(state) = self.ahead.take_prepared(index) {
             self.adopt(environment, state);
-        } else if let Err(why) = apply_batch(&mut self.state, batch) {
-            environment.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {why}", index.0));
+        } else if let Err(reason) = apply_batch(&mut self.state, batch) {
+            environment.fail(DiaryKind::Fatal, format!("cannot apply entry {}: {reason}", index.0));
         }
     }
 
@@ -213,10 +213,10 @@ impl StateMachine {
         Published { state, index: self.applied.0, term: term.0, members }
     }
 
-    /// See [`Publication::take_news`].
+    /// See [`Publication::take_changed`].
     #[must_use]
-    pub(super) fn take_news(&mut self) -> bool {
-        self.publication.take_news(self.applied)
+    pub(super) fn take_changed(&mut self) -> bool {
+        self.publication.take_changed(self.applied)
     }
 
     /// Makes the next drain publish the state, although the applied index may be the same.
@@ -258,11 +258,11 @@ impl StateMachine {
 
     /// Flips one bit of a row, for fault injection. Returns whether the committed state has that bit.
     #[cfg(debug_assertions)]
-    pub(super) fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, how: state::Damage) -> bool {
+    pub(super) fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, damage: state::Damage) -> bool {
         if let Some(state) = self.ahead.state_mut() {
-            state.damage(table, key, bit, how);
+            state.damage(table, key, bit, damage);
         }
-        self.state.damage(table, key, bit, how)
+        self.state.damage(table, key, bit, damage)
     }
 
     /// The first row that has a value, for fault injection.

@@ -40,12 +40,12 @@ impl Publication {
     }
 
     /// Whether readers need a new state. If so, the state after `applied` counts as published.
-    pub(super) fn take_news(&mut self, applied: Index) -> bool {
+    pub(super) fn take_changed(&mut self, applied: Index) -> bool {
         assert!(self.index <= applied, "only applied entries are published");
-        let has_news = applied != self.index || self.reclaimed;
+        let has_changed = applied != self.index || self.reclaimed;
         self.reclaimed = false;
         self.index = applied;
-        has_news
+        has_changed
     }
 
     /// Records that the published state holds memory which the committed state has released.
@@ -72,7 +72,7 @@ impl Publication {
         self.history_steps = state.history_steps().min(self.history_steps.saturating_add(added));
         state.reclaim(usize::try_from((added * 2).max(RECLAIM_PER_TURN)).unwrap_or(usize::MAX));
         // Request the next turn at once, because an idle member has few turns.
-        environment.hurried |= !state.is_reclaimed();
+        environment.needs_next_turn |= !state.is_reclaimed();
         true
     }
 
@@ -94,6 +94,6 @@ impl Publication {
     /// Moves the next rows of a defragmentation that is under way.
     pub(super) fn defragment(&mut self, environment: &mut Environment, state: &mut State) {
         self.defragmentation.take_if(|pass| !state.defragment(pass, DEFRAGMENT_PER_TURN));
-        environment.hurried = true;
+        environment.needs_next_turn = true;
     }
 }

@@ -96,7 +96,7 @@ impl Backlog {
         self.len -= 1;
         self.bytes -= request.bytes.len();
         let ended = !request.is_begun() && self.ended.contains(&request.source());
-        Some(if ended { Next::Refuse(request.asker) } else { Next::Decide(request) })
+        Some(if ended { Next::Refuse(request.requester) } else { Next::Decide(request) })
     }
 
     /// Charges the cost of a decision to the protocol, and to the flow of the request if there is one.
@@ -132,7 +132,7 @@ impl Backlog {
     /// The requesters that may safely retry, because no step of their request was decided.
     pub(in crate::member) fn into_requesters(self) -> impl Iterator<Item = Requester> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
-        requests.filter(|request| !request.is_begun()).map(|request| request.asker)
+        requests.filter(|request| !request.is_begun()).map(|request| request.requester)
     }
 
     /// Adds a request to the totals, and returns the queue of its protocol.
@@ -178,8 +178,8 @@ mod tests {
     const MISMATCH_TIMEOUT: u64 = 1_000;
 
     fn request(number: u64, stream: u64, arrived: u64) -> Request {
-        let asker = Requester { member: NodeId(2), number };
-        Request::new(asker, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
+        let requester = Requester { member: NodeId(2), number };
+        Request::new(requester, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
     }
 
     /// Drains the backlog, and returns the numbers of the requests. A refused request's number is negated.
@@ -187,8 +187,8 @@ mod tests {
         let mut rest = Vec::new();
         while let Some(next) = backlog.pop(|_, _| true) {
             rest.push(match next {
-                Next::Decide(request) => request.asker.number.cast_signed(),
-                Next::Refuse(asker) => -asker.number.cast_signed(),
+                Next::Decide(request) => request.requester.number.cast_signed(),
+                Next::Refuse(requester) => -requester.number.cast_signed(),
             });
         }
         rest

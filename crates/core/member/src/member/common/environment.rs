@@ -23,7 +23,7 @@ pub(in crate::member) struct Environment {
     /// The status has changed, so the next drain reports it.
     pub(in crate::member) status_due: bool,
     /// Work is left over from this turn, so the next turn is due at once.
-    pub(in crate::member) hurried: bool,
+    pub(in crate::member) needs_next_turn: bool,
     request_timeout: u64,
 }
 
@@ -43,7 +43,7 @@ impl Environment {
             diary: DiaryWriter::new(options.id, names, log_end, now),
             effects: MemberEffects::default(),
             status_due: true,
-            hurried: false,
+            needs_next_turn: false,
             request_timeout: u64::try_from(options.limits.request_timeout.as_nanos()).unwrap_or(u64::MAX),
             options,
         }
@@ -60,13 +60,13 @@ impl Environment {
     }
 
     /// Whether a request may overtake others: see [`crate::Protocol::is_urgent`].
-    pub(in crate::member) fn is_urgent(&self, question: &LeaderRequest) -> bool {
-        matches!(question, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
+    pub(in crate::member) fn is_urgent(&self, leader_request: &LeaderRequest) -> bool {
+        matches!(leader_request, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
     }
 
     /// Records a fatal error, which makes the shell stop the member.
-    pub(in crate::member) fn fail(&mut self, kind: DiaryKind, why: String) {
-        self.diary.note(kind, format!("stops by itself: {why}"));
-        self.effects.fatal = Some(why);
+    pub(in crate::member) fn fail(&mut self, kind: DiaryKind, reason: String) {
+        self.diary.note(kind, format!("stops by itself: {reason}"));
+        self.effects.fatal = Some(reason);
     }
 }

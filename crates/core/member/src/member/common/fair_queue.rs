@@ -32,20 +32,20 @@ pub(in crate::member) struct FairQueue<K, T> {
     /// Where each flow is in `flows`.
     slots: NumberMap<K, usize>,
     free: Vec<usize>,
-    order: BinaryHeap<Reverse<(Place, usize)>>,
+    order: BinaryHeap<Reverse<(Rank, usize)>>,
     /// The virtual time: the service that a flow would have received if it had never been empty.
     now: u64,
     /// The last sequence number of a place. It keeps flows with equal start times in arrival order.
     placed: u64,
 }
 
-type Place = (u64, u64);
+type Rank = (u64, u64);
 
 #[derive(Clone, Debug)]
 struct Flow<K, T> {
     key: K,
     items: VecDeque<T>,
-    place: Place,
+    rank: Rank,
 }
 
 impl<K, T> Default for FairQueue<K, T> {
@@ -86,8 +86,8 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
             self.free_slot(slot);
         } else {
             self.placed += 1;
-            flow.place = (start.saturating_add(cost), self.placed);
-            *first = Reverse((flow.place, slot));
+            flow.rank = (start.saturating_add(cost), self.placed);
+            *first = Reverse((flow.rank, slot));
             drop(first);
         }
         self.settle();
@@ -98,7 +98,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     pub(in crate::member) fn charge(&mut self, key: K, cost: u64) {
         let cost = cost.saturating_mul(SCALE);
         if let Some(&slot) = self.slots.get(&key) {
-            let (start, _) = &mut self.flows[slot].place;
+            let (start, _) = &mut self.flows[slot].rank;
             *start = if *start == URGENT { self.now } else { *start }.saturating_add(cost);
             self.settle();
         }
@@ -152,13 +152,13 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     fn flow(&mut self, key: K, start: u64) -> &mut VecDeque<T> {
         let slot = *self.slots.entry(key).or_insert_with(|| {
             self.placed += 1;
-            let place = (start, self.placed);
+            let rank = (start, self.placed);
             let slot = self.free.pop().unwrap_or(self.flows.len());
             match self.flows.get_mut(slot) {
-                Some(flow) => (flow.key, flow.place) = (key, place),
-                None => self.flows.push(Flow { key, items: VecDeque::with_capacity(1), place }),
+                Some(flow) => (flow.key, flow.rank) = (key, rank),
+                None => self.flows.push(Flow { key, items: VecDeque::with_capacity(1), rank }),
             }
-            self.order.push(Reverse((place, slot)));
+            self.order.push(Reverse((rank, slot)));
             slot
         });
         &mut self.flows[slot].items
@@ -177,11 +177,11 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     /// Updates stale places until the top of `order` is current. An empty queue frees the memory of a burst.
     fn settle(&mut self) {
         while let Some(mut first) = self.order.peek_mut() {
-            let Reverse((place, slot)) = *first;
-            if place == self.flows[slot].place {
+            let Reverse((rank, slot)) = *first;
+            if rank == self.flows[slot].rank {
                 return;
             }
-            *first = Reverse((self.flows[slot].place, slot));
+            *first = Reverse((self.flows[slot].rank, slot));
         }
         if self.flows.len() > KEPT_SLOTS {
             *self = FairQueue { now: self.now, placed: self.placed, ..FairQueue::default() };

@@ -26,7 +26,7 @@ const BYTES_PER_COST: u64 = 256;
 /// A request that waits to be decided.
 #[derive(Clone)]
 pub(in crate::member) struct Request {
-    pub(in crate::member) asker: Requester,
+    pub(in crate::member) requester: Requester,
     pub(in crate::member) protocol: ProtocolId,
     pub(in crate::member) flow: Flow,
     pub(in crate::member) bytes: Bytes,
@@ -42,7 +42,7 @@ pub(in crate::member) struct Request {
 
 impl Request {
     pub(in crate::member) fn new(
-        asker: Requester,
+        requester: Requester,
         protocol: ProtocolId,
         client: u64,
         stream: StreamId,
@@ -50,7 +50,7 @@ impl Request {
         arrived: u64,
     ) -> Request {
         let flow = Flow::of(client, stream);
-        Request { asker, protocol, flow, bytes, arrived, began: None, cursor: Bytes::new(), is_urgent: false }
+        Request { requester, protocol, flow, bytes, arrived, began: None, cursor: Bytes::new(), is_urgent: false }
     }
 
     /// Whether a step of the request was decided. Such a request must not be retried.
@@ -59,7 +59,7 @@ impl Request {
     }
 
     pub(in crate::member) fn source(&self) -> Source {
-        (self.asker.member, self.flow)
+        (self.requester.member, self.flow)
     }
 
     pub(in crate::member) fn cost(&self) -> u64 {

@@ -26,9 +26,9 @@ pub(super) fn trim_log_memory(environment: &mut Environment, raft: &mut Raft<Bat
     let kept = usize::try_from(environment.options.limits.log_memory_bytes).unwrap_or(usize::MAX);
     let lagging = kept.saturating_mul(LAG_FACTOR).min(window_bytes(&environment.options.limits)).max(kept);
     if let Some(index) = raft.evictable(kept, lagging) {
-        raft.step(Input::Forget(index));
+        raft.step(Input::Evict(index));
         // If an unapplied entry was evicted, the next turn must start at once to fetch it.
-        environment.hurried |= index > applied;
+        environment.needs_next_turn |= index > applied;
     }
 }
 

@@ -51,8 +51,13 @@ impl Consensus {
         let timers = Timers::new(options.pacing(), seed, now.nanoseconds);
         let guard = CommitGuard::new(&recovered);
         let raft = Raft::restore(config, recovered);
-        let core = raft.status();
-        let soft_state = SoftState { role: core.role, term: core.ballot.term, leader: core.leader, cause: core.cause };
+        let raft_status = raft.status();
+        let soft_state = SoftState {
+            role: raft_status.role,
+            term: raft_status.ballot.term,
+            leader: raft_status.leader,
+            cause: raft_status.cause,
+        };
         Consensus {
             raft,
             timers,
@@ -76,8 +81,8 @@ impl Consensus {
 
     /// Whether Raft is in its initial state: no term, no vote, no entry, and no lost entry to repair.
     pub(super) fn is_blank(&self) -> bool {
-        let core = self.raft.status();
-        core.ballot == Ballot::default() && core.last == LogId::default() && core.missing.is_none()
+        let raft_status = self.raft.status();
+        raft_status.ballot == Ballot::default() && raft_status.last == LogId::default() && raft_status.missing.is_none()
     }
 
     pub(super) fn is_only_voter(&self, environment: &Environment) -> bool {
@@ -94,9 +99,9 @@ impl Consensus {
         self.raft.step(input);
     }
 
-    /// Takes Raft's effects, with up to `room` bytes of entries to apply.
-    pub(super) fn drain(&mut self, room: usize) -> Effects<Batch> {
-        self.raft.drain_applying(room)
+    /// Takes Raft's effects, with up to `apply_budget` bytes of entries to apply.
+    pub(super) fn drain(&mut self, apply_budget: usize) -> Effects<Batch> {
+        self.raft.drain_applying(apply_budget)
     }
 
     /// Restarts the timers as the drained effects require.
@@ -155,9 +160,9 @@ impl Consensus {
     }
 
     /// Transfers the leadership and notes the reason in the diary, if this member still leads.
-    pub(super) fn give_way(&mut self, environment: &mut Environment, to: NodeId, why: String, is_leading: bool) {
+    pub(super) fn give_way(&mut self, environment: &mut Environment, to: NodeId, reason: String, is_leading: bool) {
         if is_leading {
-            environment.diary.note(DiaryKind::Transfer, why);
+            environment.diary.note(DiaryKind::Transfer, reason);
             self.transfer_leadership(Some(to));
         }
     }

@@ -32,7 +32,7 @@ pub(super) struct Stalls {
     /// The previous leader, if it is still connected, and the time of its last message.
     former: Option<(NodeId, u64)>,
     /// The allowance that was last noted in the diary, in nanoseconds.
-    told: u64,
+    reported_allowance: u64,
 }
 
 impl Stalls {
@@ -128,14 +128,14 @@ impl Stalls {
         let allowance = self.allowance(now.nanoseconds, timing);
         timers.allow(allowance);
         if allowance == 0 {
-            self.told = 0;
-        } else if allowance > self.told.saturating_add(self.told / 4) {
-            self.told = allowance;
+            self.reported_allowance = 0;
+        } else if allowance > self.reported_allowance.saturating_add(self.reported_allowance / 4) {
+            self.reported_allowance = allowance;
             environment.status_due = true;
             let longer = allowance / MILLISECOND;
-            let stood = stall / MILLISECOND;
+            let stall_milliseconds = stall / MILLISECOND;
             let name = environment.diary.name(of);
-            let text = format!("election timeout extended by {longer} ms: {name} paused for {stood} ms");
+            let text = format!("election timeout extended by {longer} ms: {name} paused for {stall_milliseconds} ms");
             environment.diary.note(DiaryKind::Patience, text);
         }
     }

@@ -10,7 +10,7 @@ use crate::member::common::request::{Request, Requester};
 use crate::member::health::fitness::judge_peer;
 use crate::member::membership::state::numbered;
 use crate::member::repair::digests::Claim;
-use crate::member::requests::{Staleness, forward_touch, tell};
+use crate::member::requests::{Staleness, forward_touch, send_response};
 use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse};
 use crate::{Batch, DiaryKind, Now, PeerMessage, Reason, StreamId};
 
@@ -25,7 +25,7 @@ impl Member {
         match event {
             Event::Tick => self.tick(now),
             Event::Peer { from, message } => self.received(now, from, message),
-            Event::PeerRelease { peer, release } => connections.met(peer, release),
+            Event::PeerRelease { peer, release } => connections.record_release(peer, release),
             Event::PeerHasData { peer, has_data } => self.cluster.bootstrap.peer_has_data(
                 environment,
                 consensus,
@@ -56,7 +56,7 @@ impl Member {
                 self.post(now, tag, StreamId::NONE, LeaderRequest::Lease { lease, renew: false });
             }
             Event::Touched { leases } => self.touched(leases),
-            Event::Break { stream } => self.requests.forwarder.break_off(stream),
+            Event::Break { stream } => self.requests.forwarder.mark_stream_broken(stream),
             Event::Forget { stream } => self.requests.forwarder.forget(stream),
             Event::SnapshotWritten { meta } => self.storage.snapshot_written(
                 environment,
@@ -66,7 +66,7 @@ impl Member {
                 self.repair.state.is_under_way(),
             ),
             Event::SnapshotFailed { why } => self.snapshot_failed(now, &why),
-            Event::Decayed => self.decayed(now),
+            Event::Decayed => self.handle_state_corruption(now),
             Event::SnapshotReceived { meta, state } => self.snapshot_received(now, meta, *state),
             Event::SnapshotSent { to, at, delivered } => {
                 self.storage.catch_up.snapshot_sent(consensus, to, at, delivered);
@@ -76,7 +76,7 @@ impl Member {
             Event::Lead { tag, to } => self.post(now, tag, StreamId::NONE, LeaderRequest::Lead { to }),
             Event::Unfit(is_unfit) => connections.announce_fitness(environment, is_unfit),
             Event::GiveWay { to, why } => consensus.give_way(environment, to, why, self.leader.is_active()),
-            Event::Removed { by } => self.cluster.state.expelled(environment, consensus, connections, now, by),
+            Event::Removed { by } => self.cluster.state.handle_removal(environment, consensus, connections, now, by),
             Event::Numbered { number } => numbered(environment, consensus, number),
             Event::FolderRefused { by } => {
                 self.cluster.joining.folder_refused(environment, consensus, &mut self.cluster.state, by);
@@ -88,7 +88,7 @@ impl Member {
                 consensus.transfer_leadership(None);
             }
             #[cfg(debug_assertions)]
-            Event::Damage(how) => self.damage_some_row(how),
+            Event::Damage(damage) => self.damage_some_row(damage),
             Event::DamageFound { what } => environment.diary.note(DiaryKind::Damage, what),
             Event::SnapshotTransfer { peer, sending, step } => self.transfer(now, peer, sending, step),
             Event::CorruptionFound(corruption) => self.storage.corruption_found(environment, &corruption),
@@ -125,11 +125,11 @@ impl Member {
         let Member { environment, consensus, connections, machine, .. } = self;
         match message {
             PeerMessage::Raft(envelope) => self.received_raft(now, from, envelope),
-            PeerMessage::Forward { number, term, question } => {
-                self.received_request(now, Requester { member: from, number }, term, question);
+            PeerMessage::Forward { number, term, leader_request } => {
+                self.received_request(now, Requester { member: from, number }, term, leader_request);
             }
             PeerMessage::ForwardResponse { number, outcome } => {
-                self.requests.told(environment, consensus, machine, now, from, (number, outcome));
+                self.requests.handle_response(environment, consensus, machine, now, from, (number, outcome));
             }
             PeerMessage::Touch { leases } => self.leader.touched_here(environment, &self.lease_ages, &leases),
             PeerMessage::Ping { number } => environment.effects.send.push((from, PeerMessage::Pong { number })),
@@ -184,23 +184,28 @@ impl Member {
     }
 
     /// Takes a request that a peer has forwarded to the leader of `term`.
-    fn received_request(&mut self, now: Now, asker: Requester, term: u64, question: LeaderRequest) {
+    fn received_request(&mut self, now: Now, requester: Requester, term: u64, leader_request: LeaderRequest) {
         // A request is valid only in its term, because the earlier requests of its stream went to that term's leader.
         let leads = self.leader.active().is_some_and(|leading| leading.term().0 == term);
-        match question {
-            question if leads => {
-                let is_urgent = self.environment.is_urgent(&question);
-                self.answer(now, asker, question, is_urgent);
+        match leader_request {
+            leader_request if leads => {
+                let is_urgent = self.environment.is_urgent(&leader_request);
+                self.handle_leader_request(now, requester, leader_request, is_urgent);
             }
             LeaderRequest::Decide { protocol, client, stream, request }
                 if self.leader.will_lead(&self.consensus, term) =>
             {
                 self.leader.keep_for_later(
                     &self.environment,
-                    Request::new(asker, protocol, client, stream, request, now.nanoseconds),
+                    Request::new(requester, protocol, client, stream, request, now.nanoseconds),
                 );
             }
-            _ => tell(&mut self.environment, &self.connections, asker, LeaderResponse::Declined(Decline::NotLeader)),
+            _ => send_response(
+                &mut self.environment,
+                &self.connections,
+                requester,
+                LeaderResponse::Declined(Decline::NotLeader),
+            ),
         }
     }
 
@@ -228,12 +233,12 @@ impl Member {
         }
         if self.consensus.next_timer() <= now.nanoseconds {
             // An event of this turn may have reset the timers, such as a message from the leader or a granted vote.
-            let effects = self.drain_core(0);
-            self.absorb(now, effects);
+            let effects = self.drain_raft(0);
+            self.handle_raft_effects(now, effects);
         }
-        while let Some(edge) = self.consensus.due_timer(now) {
+        while let Some(timer) = self.consensus.due_timer(now) {
             // A leader never skips its election timeout, which drives CheckQuorum and aborts a stalled transfer.
-            let campaigns = edge == TimerEvent::ElectionTimeout && self.consensus.soft_state().role != Role::Leader;
+            let campaigns = timer == TimerEvent::ElectionTimeout && self.consensus.soft_state().role != Role::Leader;
             let waits = self.cluster.state.waits()
                 || self.cluster.bootstrap.delays_bootstrap(
                     &self.environment,
@@ -248,7 +253,7 @@ impl Member {
                     || self.repair.state.lets_pass()
                     || self.storage.space.lets_others_campaign(&self.environment, &self.consensus, &self.connections));
             if !passes {
-                self.consensus.step(edge.into());
+                self.consensus.step(timer.into());
             }
         }
         if now.nanoseconds >= self.upkeep_at {
@@ -270,7 +275,7 @@ impl Member {
         let check = self.repair.digests.check_mismatch_timeout(&self.consensus, now);
         self.hash_checked(now, check);
         if let Some(request) = self.cluster.state.introduce_itself(&self.environment, &self.consensus, now) {
-            self.requests.forwarder.mention(now.nanoseconds, request);
+            self.requests.forwarder.post_without_reply(now.nanoseconds, request);
         }
         self.repair.state.ask_for_state(&mut self.environment, &self.consensus, &self.connections, &self.machine, now);
         self.check_disk_space(now);
@@ -317,7 +322,7 @@ impl Member {
         self.environment.diary.lost(peer);
         self.repair.log.connection_lost(peer);
         // Requests and responses in transit may be lost with the connection.
-        self.requests.forwarder.parted(peer);
+        self.requests.forwarder.peer_disconnected(peer);
         if let Some(leading) = self.leader.active_mut() {
             leading.branched(peer, None);
         }
@@ -356,14 +361,14 @@ impl Member {
     }
 
     fn next_join_request(&mut self, tag: RequestTag) {
-        self.requests.forwarder.answer_here(tag, Answer::JoinRequest(self.join_request().map(Box::new)));
+        self.requests.forwarder.respond_locally(tag, Answer::JoinRequest(self.join_request().map(Box::new)));
     }
 
     /// Takes the next step for a member that asks to join, if this member leads.
     fn join(&mut self, now: Now, tag: RequestTag, request: &JoinRequest) {
         let Member { environment, consensus, connections, cluster, .. } = self;
-        let answer = cluster.answer_join(environment, consensus, connections, now, request, self.leader.is_active());
-        self.requests.forwarder.answer_here(tag, Answer::Join(Box::new(answer)));
+        let answer = cluster.handle_join(environment, consensus, connections, now, request, self.leader.is_active());
+        self.requests.forwarder.respond_locally(tag, Answer::Join(Box::new(answer)));
     }
 
     /// Records the progress of a snapshot transfer to or from a peer.
@@ -394,7 +399,7 @@ impl Member {
             return;
         }
         if self.leader.is_active() {
-            storage.space.leave_leading_to_others(environment, consensus, connections, now);
+            storage.space.transfer_leadership_if_short(environment, consensus, connections, now);
         }
         storage.snapshot_if_shrunk(consensus, machine, self.repair.state.is_under_way());
     }

@@ -37,7 +37,7 @@ use crate::member::peers::Connections;
 use crate::member::repair::Repair;
 use crate::member::reports::Reports;
 use crate::member::reports::quota::usage;
-use crate::member::reports::status::{counters, leader_in_reach, members, stall_in_words};
+use crate::member::reports::status::{counters, describe_stall, leader_in_reach, members};
 use crate::member::requests::Requests;
 use crate::member::storage::Storage;
 use crate::release::Release;
@@ -105,14 +105,19 @@ impl Member {
     /// When the next [`Event::Tick`](crate::Event::Tick) is due at the latest, in nanoseconds.
     #[must_use]
     pub fn deadline(&self) -> u64 {
-        if self.environment.hurried {
+        if self.environment.needs_next_turn {
             return 0;
         }
         let keeps_leases =
             self.leader.active().map_or(self.machine.state().lease_count() > 0, LeaderState::keeps_leases);
-        let look = if keeps_leases { self.environment.clock.look_again_at() } else { u64::MAX };
+        let clock_deadline = if keeps_leases { self.environment.clock.look_again_at() } else { u64::MAX };
         let entry = self.leader.gathers_until().unwrap_or(u64::MAX);
-        self.consensus.next_timer().min(self.upkeep_at).min(look).min(entry).min(self.cluster.state.retires_at())
+        self.consensus
+            .next_timer()
+            .min(self.upkeep_at)
+            .min(clock_deadline)
+            .min(entry)
+            .min(self.cluster.state.retires_at())
     }
 
     /// The protocols that this member serves.
@@ -144,7 +149,7 @@ impl Member {
     #[must_use]
     pub fn status(&self) -> Status {
         let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
-        let core = consensus.raft().status();
+        let raft_status = consensus.raft().status();
         let leads = self.leader.is_active();
         let diverged = self.repair.state.is_under_way();
         let leader =
@@ -164,7 +169,7 @@ impl Member {
             role: role_of(consensus.soft_state().role),
             term: consensus.soft_state().term.0,
             leader,
-            commit: core.commit.0,
+            commit: raft_status.commit.0,
             applied: machine.applied().0,
             revision: machine.state().revision(),
             compacted: machine.state().compacted(),
@@ -173,7 +178,7 @@ impl Member {
             quota_soft_bytes: environment.options.limits.quota_soft_bytes,
             quota_hard_bytes: environment.options.limits.quota_hard_bytes,
             usage: usage(environment, machine),
-            members: members(environment, connections, &cluster.state, &storage.space, &core),
+            members: members(environment, connections, &cluster.state, &storage.space, &raft_status),
             changes: environment.diary.changes(),
             transfers: storage.transfers.status(),
             scrub: storage.scrub.status(consensus.raft().positions().base.index),
@@ -189,7 +194,7 @@ impl Member {
             } else {
                 cluster.obstacle(environment, consensus, connections, machine)
             },
-            stall: stall_in_words(environment, consensus, &self.progress, diverged),
+            stall: describe_stall(environment, consensus, &self.progress, diverged),
             findings: self.progress.findings(environment, consensus, refusing),
             can_read: serves,
             can_commit: serves && storage.space.disks_can_commit(environment, consensus, is_disk_stalled),
@@ -248,21 +253,21 @@ impl Member {
     ///
     /// This fault injection exists only in debug builds. It proves that the hash check finds a state that differs.
     #[cfg(debug_assertions)]
-    pub fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, how: state::Damage) -> bool {
+    pub fn damage(&mut self, table: state::TableId, key: &[u8], bit: usize, damage: state::Damage) -> bool {
         if let Some(leading) = self.leader.active_mut() {
             leading.states_mut().for_each(|state| {
                 // The result is ignored, because an uncommitted state may lack the row.
-                state.damage(table, key, bit, how);
+                state.damage(table, key, bit, damage);
             });
         }
-        self.machine.damage(table, key, bit, how)
+        self.machine.damage(table, key, bit, damage)
     }
 
     /// Flips a bit of the first row that has a value.
     #[cfg(debug_assertions)]
-    fn damage_some_row(&mut self, how: state::Damage) {
+    fn damage_some_row(&mut self, damage: state::Damage) {
         if let Some((table, key)) = self.machine.some_row() {
-            self.damage(table, &key, 0, how);
+            self.damage(table, &key, 0, damage);
         }
     }
 

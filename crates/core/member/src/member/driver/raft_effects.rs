@@ -9,11 +9,11 @@ use crate::{Batch, Now};
 
 impl Member {
     /// Passes one batch of Raft's effects to the rooms.
-    pub(super) fn absorb(&mut self, now: Now, effects: raft::Effects<Batch>) {
+    pub(super) fn handle_raft_effects(&mut self, now: Now, effects: raft::Effects<Batch>) {
         self.consensus.observe(&effects, now);
         // The membership comes first, so that the diary knows the names of new members.
         self.cluster.state.follow_membership(&mut self.environment, &self.consensus, self.repair.log.ensemble_id());
-        effects.events.iter().for_each(|event| self.environment.diary.tell(event));
+        effects.events.iter().for_each(|event| self.environment.diary.record_raft_event(event));
         self.changes_committed(now, &effects.apply);
         if let Some(soft_state) = effects.soft_state {
             self.soft_state_changed(now, soft_state);
@@ -31,8 +31,8 @@ impl Member {
         self.start_leading(now);
         for (tag, index) in effects.reads {
             if let Some(leading) = self.leader.active_mut() {
-                let told = leading.proven(tag, index, &self.lease_ages, self.environment.clock.awake());
-                self.respond_from(now, told);
+                let responses = leading.barrier_confirmed(tag, index, &self.lease_ages, self.environment.clock.awake());
+                self.respond_from(now, responses);
             }
         }
         for (tag, refusal) in effects.refused {
@@ -80,8 +80,8 @@ impl Member {
             return self.respond_from(now, [response]);
         }
         if let Some(leading) = self.leader.active_mut() {
-            let told = leading.unproven(tag);
-            self.respond_from(now, told);
+            let responses = leading.barrier_failed(tag);
+            self.respond_from(now, responses);
         }
     }
 
@@ -92,15 +92,15 @@ impl Member {
         let leader_changed = (soft_state.term, soft_state.leader)
             != (self.consensus.soft_state().term, self.consensus.soft_state().leader);
         let led = (self.consensus.soft_state().role == Role::Leader).then_some(self.consensus.soft_state().term);
-        let lost_reign = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
+        let lost_leadership = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
         let former = self.consensus.replace_soft_state(soft_state);
-        if lost_reign {
+        if lost_leadership {
             self.cluster.leadership_ended();
-            let mut told = self.leader.end_warm_up();
+            let mut responses = self.leader.end_warm_up();
             let waited = self.cluster.upgrade.leadership_ended().into_requesters();
-            told.extend(waited.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))));
-            told.extend(self.leader.resign(&mut self.environment));
-            self.respond_from(now, told);
+            responses.extend(waited.map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))));
+            responses.extend(self.leader.resign(&mut self.environment));
+            self.respond_from(now, responses);
         }
         if leader_changed {
             self.progress.restart_progress(&self.environment, &self.consensus);
@@ -159,7 +159,7 @@ impl Member {
             return;
         }
         if self.repair.state.is_under_way() {
-            return self.repair.state.hand_leadership_on(environment, consensus);
+            return self.repair.state.transfer_leadership(environment, consensus);
         }
         self.leader.start(environment, consensus, machine, &mut self.lease_ages, &cluster.state, now);
     }

@@ -11,17 +11,17 @@ use crate::{Batch, DiaryKind, Now, Reason};
 impl Member {
     /// Passes the result of a log read to its reader. An unreadable entry that is not yet applied is fatal.
     pub(super) fn fetched(&mut self, now: Now, fetch: Fetch, entries: Result<Entries<Batch>, String>) {
-        if let Err(why) = &entries
+        if let Err(reason) = &entries
             && self.consensus.raft().is_current(&fetch)
             && !matches!(fetch.reader, Reader::SetAside(_))
         {
-            let what = format!("cannot read log entry {}: {why}", fetch.first.index);
+            let description = format!("cannot read log entry {}: {reason}", fetch.first.index);
             if fetch.first.index > self.machine.applied() {
                 return self
                     .environment
-                    .fail(DiaryKind::Fatal, format!("{what}. Restart this member, which checks its log"));
+                    .fail(DiaryKind::Fatal, format!("{description}. Restart this member, which checks its log"));
             }
-            self.storage.read_met_damage(&mut self.environment, fetch.first.index, what);
+            self.storage.note_unreadable_entry(&mut self.environment, fetch.first.index, description);
         }
         if let Reader::Peer(id) = fetch.reader {
             self.storage.catch_up.keep_log_for(id);
@@ -67,13 +67,17 @@ impl Member {
         if self.stops_at(conflict) {
             return self.environment.effects.discarded.push(state);
         }
-        let heals = self.repair.state.replaces_state();
-        let unused = if heals { self.heal(now, &meta, state) } else { Some(self.take_up(now, meta, state)) };
+        let is_repairing = self.repair.state.replaces_state();
+        let unused = if is_repairing {
+            self.repair_from_snapshot(now, &meta, state)
+        } else {
+            Some(self.adopt_snapshot(now, meta, state))
+        };
         self.environment.effects.discarded.extend(unused);
     }
 
     /// Installs a snapshot if it is newer than this member's state. Returns the state that is no longer needed.
-    fn take_up(&mut self, now: Now, meta: SnapshotMeta, state: State) -> State {
+    fn adopt_snapshot(&mut self, now: Now, meta: SnapshotMeta, state: State) -> State {
         let last: Index = meta.last.index;
         if last <= self.machine.applied() || self.leader.is_active() {
             return state;
@@ -91,7 +95,7 @@ impl Member {
 
     /// Repairs the state from a snapshot. A snapshot that is not ahead of the applied index is kept for a replay of the
     /// log. Returns the state that is no longer needed, if any.
-    fn heal(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
+    fn repair_from_snapshot(&mut self, now: Now, meta: &SnapshotMeta, state: State) -> Option<State> {
         let last: Index = meta.last.index;
         if last <= self.machine.applied() {
             return self.repair.state.keep_for_replay(last, state);
@@ -175,10 +179,13 @@ impl Member {
     }
 
     /// Starts a repair, because rows are corrupted in this member's memory.
-    pub(super) fn decayed(&mut self, now: Now) {
-        if let Some(ask_at) =
-            self.repair.state.decayed(&mut self.environment, &self.consensus, &self.storage.snapshots, now)
-        {
+    pub(super) fn handle_state_corruption(&mut self, now: Now) {
+        if let Some(ask_at) = self.repair.state.handle_state_corruption(
+            &mut self.environment,
+            &self.consensus,
+            &self.storage.snapshots,
+            now,
+        ) {
             self.give_up_state(now, ask_at);
         }
     }
@@ -195,8 +202,8 @@ impl Member {
         self.repair.state.give_up(ask_at);
         if self.leader.is_active() {
             self.cluster.leadership_ended();
-            let told = self.leader.resign(&mut self.environment);
-            self.respond_from(now, told);
+            let responses = self.leader.resign(&mut self.environment);
+            self.respond_from(now, responses);
             self.start_leading(now);
         }
     }
@@ -217,7 +224,7 @@ impl Member {
         let before = self.machine.replace(&mut self.lease_ages, state);
         self.repair.state_replaced(&mut self.environment, now, taken_at);
         // This member's own earlier snapshots may be wrong too.
-        self.storage.snapshots.order_now();
+        self.storage.snapshots.request_now();
         self.machine.republish();
         self.requests.forwarder.start_again();
         // A leader that found no successor during the repair becomes active again.

@@ -19,29 +19,30 @@ impl Member {
     pub fn drain(&mut self, now: Now) -> MemberEffects {
         // One room can create work for another: an election releases requests, and a request becomes an entry. So the
         // loop below runs until Raft has no more effects.
-        self.environment.hurried = false;
+        self.environment.needs_next_turn = false;
         self.leader.begin_turn();
         self.requests.set_now(now);
         // This turn's keepalives count before any lease expires.
-        if self.requests.take_sign_of_life() {
+        if self.requests.take_keepalive() {
             self.forward_to_leader(now);
         }
         self.expire_leases(now);
-        let mut room = self.environment.applied_per_turn();
+        let mut apply_budget = self.environment.applied_per_turn();
         loop {
             self.forward_to_leader(now);
             self.lead(now);
-            let effects = self.drain_core(room);
+            let effects = self.drain_raft(apply_budget);
             if effects.is_empty() {
                 break;
             }
             if !effects.apply.is_empty() || self.machine.is_preparing() {
-                room = 0;
+                apply_budget = 0;
             }
-            self.absorb(now, effects);
+            self.handle_raft_effects(now, effects);
         }
-        let marks = self.consensus.raft().positions();
-        self.environment.hurried |= marks.applied < marks.commit && self.consensus.raft().unapplied().next().is_some();
+        let positions = self.consensus.raft().positions();
+        self.environment.needs_next_turn |=
+            positions.applied < positions.commit && self.consensus.raft().unapplied().next().is_some();
         self.machine.apply_announced(&mut self.environment, &self.connections, now, self.consensus.soft_state().leader);
         self.continue_repair(now);
         self.repair.log.continue_log_repair(
@@ -80,27 +81,32 @@ impl Member {
         std::mem::take(&mut self.environment.effects)
     }
 
-    /// Takes Raft's effects, with up to `room` bytes of entries to apply. An active leader has no such limit, because
+    /// Takes Raft's effects, with up to `apply_budget` bytes to apply. An active leader has no such limit, because
     /// it only adopts prepared states. So a departing leader sees the commit of its decisions before it steps down.
-    pub(super) fn drain_core(&mut self, room: usize) -> raft::Effects<Batch> {
-        let most = if self.leader.is_active() { usize::MAX } else { room };
+    pub(super) fn drain_raft(&mut self, apply_budget: usize) -> raft::Effects<Batch> {
+        let most = if self.leader.is_active() { usize::MAX } else { apply_budget };
         let term = self.leader.active().map(LeaderState::term);
-        let room = self.machine.applicable(
+        let apply_budget = self.machine.applicable(
             &mut self.environment,
             self.consensus.raft(),
             most,
             term,
             self.repair.state.replaces_state(),
         );
-        self.consensus.drain(room)
+        self.consensus.drain(apply_budget)
     }
 
     /// Passes unsent requests to the leader, if that is this member or a connected peer.
     fn forward_to_leader(&mut self, now: Now) {
         let Some(leader) = self.requests.due_leader(&self.consensus, now) else { return };
         if self.leader.is_active() {
-            for (number, question, is_urgent) in self.requests.take_local() {
-                self.answer(now, Requester { member: self.environment.options.id, number }, question, is_urgent);
+            for (number, leader_request, is_urgent) in self.requests.take_local() {
+                self.handle_leader_request(
+                    now,
+                    Requester { member: self.environment.options.id, number },
+                    leader_request,
+                    is_urgent,
+                );
             }
         } else {
             self.requests.forward(
@@ -115,13 +121,19 @@ impl Member {
     }
 
     /// Dispatches a request that has reached this leader.
-    pub(super) fn answer(&mut self, now: Now, asker: Requester, question: LeaderRequest, is_urgent: bool) {
+    pub(super) fn handle_leader_request(
+        &mut self,
+        now: Now,
+        requester: Requester,
+        leader_request: LeaderRequest,
+        is_urgent: bool,
+    ) {
         let Member { environment, consensus, connections, cluster, .. } = self;
         let timeout = environment.request_timeout();
         let Some(leading) = self.leader.active_mut() else { return };
-        match question {
+        match leader_request {
             LeaderRequest::Decide { protocol, client, stream, request } => {
-                let request = Request::new(asker, protocol, client, stream, request, now.nanoseconds);
+                let request = Request::new(requester, protocol, client, stream, request, now.nanoseconds);
                 let request = Request { is_urgent, ..request };
                 let admission = cluster.upgrade.admit(environment, consensus, connections, &cluster.state, request);
                 match admission {
@@ -130,17 +142,17 @@ impl Member {
                     Admission::Declined(response) => self.respond_from(now, [response]),
                 }
             }
-            LeaderRequest::Barrier => leading.ask_read(asker),
+            LeaderRequest::Barrier => leading.request_read(requester),
             LeaderRequest::Lease { lease, renew } => {
-                leading.ask_lease(asker, lease, renew, &self.lease_ages, environment.clock.awake());
+                leading.request_lease(requester, lease, renew, &self.lease_ages, environment.clock.awake());
             }
-            LeaderRequest::Change(change) => self.change_members(now, asker, change),
+            LeaderRequest::Change(change) => self.change_members(now, requester, change),
             LeaderRequest::FinishUpgrade => {
                 let refusal =
-                    cluster.changes.finish_upgrade(environment, consensus, connections, &cluster.state, asker);
+                    cluster.changes.finish_upgrade(environment, consensus, connections, &cluster.state, requester);
                 self.respond_from(now, refusal);
             }
-            LeaderRequest::Lead { to } => cluster.changes.hand_over(consensus, asker, to),
+            LeaderRequest::Lead { to } => cluster.changes.hand_over(consensus, requester, to),
         }
     }
 
@@ -165,7 +177,7 @@ impl Member {
             return;
         }
         self.lease_ages.count_lease_time(environment, consensus.soft_state().term);
-        let disk_bytes = storage.disks.room_for_history(environment, consensus, connections, &storage.space);
+        let disk_bytes = storage.disks.history_budget(environment, consensus, connections, &storage.space);
         self.with_context(now, |leader, context| leader.upkeep(context, disk_bytes));
     }
 
@@ -233,16 +245,23 @@ impl Member {
         if !consensus.raft().accepts_proposals() {
             return;
         }
-        let scarce = storage.space.scarce(environment, consensus, connections);
-        let mut context =
-            DecisionContext::new(environment, machine, &self.lease_ages, &cluster.state, &mut self.random, scarce, now);
+        let low_space = storage.space.low_space(environment, consensus, connections);
+        let mut context = DecisionContext::new(
+            environment,
+            machine,
+            &self.lease_ages,
+            &cluster.state,
+            &mut self.random,
+            low_space,
+            now,
+        );
         work(&mut self.leader, &mut context);
     }
 
     /// Publishes the committed state if it has advanced or released memory. That memory is freed only when readers drop
     /// the old state. Without a publication, the next entry would free all of it at once.
     fn publish(&mut self) {
-        if !self.repair.state.is_under_way() && self.machine.take_news() {
+        if !self.repair.state.is_under_way() && self.machine.take_changed() {
             self.environment.effects.publish = Some(self.published());
             self.reports.check_quota(&mut self.environment, &self.machine);
         }

@@ -97,17 +97,17 @@ impl FollowerProgress {
         assert!(consensus.soft_state().role != Role::Leader, "a leader has no lag");
         let awake = environment.clock.awake();
         let timeout = stall_timeout(environment, consensus);
-        let marks = consensus.raft().positions();
+        let positions = consensus.raft().positions();
         // The other members commit without this one, so its clients need not wait for a slow disk.
         let is_disk_slow = disk.disk_wait(environment) >= contact_timeout(environment);
-        let is_working =
-            (self.is_taking_entries(environment, consensus, disk) && !is_disk_slow) || marks.applied < marks.commit;
+        let is_working = (self.is_taking_entries(environment, consensus, disk) && !is_disk_slow)
+            || positions.applied < positions.commit;
         let is_overdue = self.is_lag_overdue(environment, consensus);
         let has_contact = consensus.soft_state().leader.is_some() && !self.is_leader_silent(environment, consensus);
         // A slow link has many short silences. Only a long silence resets the goal.
         let is_alone = awake - self.contact.heard_at >= long_stall_timeout(environment, consensus);
         let lag = &mut self.lag;
-        let position = (marks.last, marks.applied);
+        let position = (positions.last, positions.applied);
         let was_behind = lag.is_behind;
         if std::mem::replace(&mut lag.position, position) != position
             || is_working
@@ -116,8 +116,8 @@ impl FollowerProgress {
         {
             lag.moved_at = awake;
         }
-        if lag.goal.is_none_or(|(goal, _)| goal <= marks.applied) {
-            lag.goal = (marks.applied < lag.commit).then_some((lag.commit, awake));
+        if lag.goal.is_none_or(|(goal, _)| goal <= positions.applied) {
+            lag.goal = (positions.applied < lag.commit).then_some((lag.commit, awake));
             // After a late goal, the data are still stale. The member must reach the next goal in time.
             lag.is_behind &= is_overdue && lag.goal.is_some();
         } else if has_contact {
@@ -126,7 +126,9 @@ impl FollowerProgress {
             lag.goal = None;
         }
         let line = match (was_behind, lag.is_behind) {
-            (false, true) => format!("stops serving: entry {} is committed, {} is applied", lag.commit, marks.applied),
+            (false, true) => {
+                format!("stops serving: entry {} is committed, {} is applied", lag.commit, positions.applied)
+            }
             (true, false) => "has caught up, serving".to_owned(),
             _ => return,
         };

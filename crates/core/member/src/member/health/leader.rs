@@ -244,13 +244,13 @@ impl LeaderProgress {
         assert!(consensus.soft_state().role == Role::Leader, "only a leader replicates");
         let awake = environment.clock.awake();
         let timeout = stall_timeout(environment, consensus);
-        let core = consensus.raft().status();
-        let Some(leading) = core.leading else { return };
+        let raft_status = consensus.raft().status();
+        let Some(leading) = raft_status.leading else { return };
         self.replication.followers.retain(|id, _| leading.peers.contains_key(id));
         for (&id, peer) in &leading.peers {
             let sends_pings = exchanges_progress(environment, connections, id);
             let follower = self.replication.followers.entry(id).or_insert_with(|| Follower::new(awake));
-            follower.observe(peer, core.last.index, awake, timeout);
+            follower.observe(peer, raft_status.last.index, awake, timeout);
             if !sends_pings && connections.is_connected(id) {
                 // An older release cannot report that it is only slow.
                 follower.moved_at = awake;
@@ -262,7 +262,9 @@ impl LeaderProgress {
             }
         }
         let replication = &mut self.replication;
-        if std::mem::replace(&mut replication.commit, core.commit) != core.commit || core.commit == core.last.index {
+        if std::mem::replace(&mut replication.commit, raft_status.commit) != raft_status.commit
+            || raft_status.commit == raft_status.last.index
+        {
             replication.committed_at = awake;
         }
         let timeout = timeout << self.step_downs.count;

@@ -38,7 +38,7 @@ pub(in crate::member) struct Progress {
     /// The time of the next reports, by the monotonic clock.
     report_at: u64,
     /// The time at which the bucket of elections is empty. Followers copy it from the leader, so it survives restarts.
-    calm_at: u64,
+    elections_decay_at: u64,
 }
 
 impl Progress {
@@ -78,7 +78,7 @@ impl Progress {
             consensus.soft_state().cause,
             Cause::Elected { trigger: Trigger::Transfer { .. } | Trigger::Alone, .. }
         ) {
-            self.calm_at = (self.calm_at.max(awake) + ELECTION_COST).min(awake + ELECTIONS_MAX);
+            self.elections_decay_at = (self.elections_decay_at.max(awake) + ELECTION_COST).min(awake + ELECTIONS_MAX);
         }
     }
 
@@ -169,7 +169,7 @@ impl Progress {
             }
             let report = ProgressReport {
                 unix_milliseconds: now.unix_milliseconds,
-                elections_milliseconds: self.calm_at.saturating_sub(awake) / MILLISECOND,
+                elections_milliseconds: self.elections_decay_at.saturating_sub(awake) / MILLISECOND,
                 misses_receiver: self.leader.silence(peer, awake) >= contact_timeout(environment),
                 is_busy: self.follower.is_taking_entries(environment, consensus, &self.disk),
                 is_disk_stalled: self.is_disk_stalled(environment, consensus, environment.options.id),
@@ -194,7 +194,8 @@ impl Progress {
             self.leader.reported(from, report, now, awake);
         } else if consensus.soft_state().leader == Some(from) {
             self.follower.missed(report.misses_receiver, awake);
-            self.calm_at = awake + report.elections_milliseconds.saturating_mul(MILLISECOND).min(ELECTIONS_MAX);
+            self.elections_decay_at =
+                awake + report.elections_milliseconds.saturating_mul(MILLISECOND).min(ELECTIONS_MAX);
         }
     }
 
@@ -208,12 +209,12 @@ impl Progress {
         refusing: impl Iterator<Item = NodeId>,
     ) -> Vec<Finding> {
         let member = environment.options.id;
-        let is_restless = self.calm_at > environment.clock.awake() + ELECTIONS_MARK;
+        let has_frequent_elections = self.elections_decay_at > environment.clock.awake() + ELECTIONS_MARK;
         let own = [
             (FindingKind::DiskStalled, self.is_disk_stalled(environment, consensus, member)),
             (FindingKind::Behind, self.follower.is_behind()),
             (FindingKind::LostEntries, consensus.raft().missing().is_some()),
-            (FindingKind::FrequentElections, is_restless),
+            (FindingKind::FrequentElections, has_frequent_elections),
         ];
         let mut findings = self.leader.findings_of_followers(environment, consensus);
         findings.extend(own.into_iter().filter_map(|(kind, holds)| holds.then_some(Finding { member, kind })));

@@ -46,7 +46,7 @@ pub(in crate::member) struct LeaderState {
 pub(super) enum RaftRequest {
     /// Append this entry, and report its index to [`LeaderState::proposed`].
     Propose(Batch),
-    /// Start a ReadIndex round, and report its result to [`LeaderState::proven`].
+    /// Start a ReadIndex round, and report its result to [`LeaderState::barrier_confirmed`].
     Barrier(Tag),
 }
 
@@ -100,14 +100,14 @@ impl LeaderState {
     }
 
     /// Queues a request for the read index.
-    pub(in crate::member) fn ask_read(&mut self, asker: Requester) {
-        self.decider.replies.ask(asker, BarrierRequest::Read);
+    pub(in crate::member) fn request_read(&mut self, requester: Requester) {
+        self.decider.replies.ask(requester, BarrierRequest::Read);
     }
 
     /// Queues a request for a lease's remaining time. With `renew`, the lease first gets its full TTL again.
-    pub(in crate::member) fn ask_lease(
+    pub(in crate::member) fn request_lease(
         &mut self,
-        asker: Requester,
+        requester: Requester,
         lease: LeaseId,
         renew: bool,
         ages: &LeaseAges,
@@ -116,7 +116,7 @@ impl LeaderState {
         if renew {
             self.heard(lease, ages, awake);
         }
-        self.decider.replies.ask(asker, BarrierRequest::Lease(lease));
+        self.decider.replies.ask(requester, BarrierRequest::Lease(lease));
     }
 
     /// Renews a lease after a keepalive, unless its expiry is already running in the background.
@@ -174,15 +174,15 @@ impl LeaderState {
         while self.decider.working.takes_more(limits)
             && self.decider.working.state().history_steps().saturating_sub(steps) < Self::CHANGES_PER_ENTRY
             && self.spent < limits.step_rows as u64
-            && self.decider.pipeline.has_room(limits)
+            && self.decider.pipeline.has_capacity(limits)
         {
             let next = self.decider.backlog.next_protocol(|protocol, is_urgent| {
                 (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
             });
             let mut request = match next.and_then(|protocol| self.decider.backlog.pop_of(protocol)) {
                 Some(Next::Decide(request)) => request,
-                Some(Next::Refuse(asker)) => {
-                    self.decider.replies.decline(asker, LeaderResponse::Declined(Decline::StreamBroken));
+                Some(Next::Refuse(requester)) => {
+                    self.decider.replies.decline(requester, LeaderResponse::Declined(Decline::StreamBroken));
                     continue;
                 }
                 None => break,
@@ -193,7 +193,7 @@ impl LeaderState {
                 Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
                 None => {
                     let decline = Decline::UnknownProtocol(request.protocol);
-                    self.decider.replies.decline(request.asker, LeaderResponse::Declined(decline));
+                    self.decider.replies.decline(request.requester, LeaderResponse::Declined(decline));
                 }
             }
         }
@@ -204,7 +204,7 @@ impl LeaderState {
         let limits = context.limits;
         let id = protocol.id();
         let (origin, source, expiry) = match &task {
-            Task::Request(request) => (request.asker.member, Some(request.source()), None),
+            Task::Request(request) => (request.requester.member, Some(request.source()), None),
             Task::Expiry(lease, is_renewed) => {
                 let is_first_step =
                     self.decider.working.state().lease(*lease).is_some_and(|lease| lease.ttl_milliseconds > 0);
@@ -262,8 +262,8 @@ impl LeaderState {
     fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
         let uncommitted =
             self.decider.pipeline.uncommitted().of(protocol) + self.decider.working.uncommitted().of(protocol);
-        let has_room = uncommitted < limits.protocol_window_bytes() && !self.decider.pipeline.waits_for_disk();
-        (is_urgent || has_room) && !self.background.waits_for_background(&self.decider, protocol, protocols)
+        let has_capacity = uncommitted < limits.protocol_window_bytes() && !self.decider.pipeline.waits_for_disk();
+        (is_urgent || has_capacity) && !self.background.waits_for_background(&self.decider, protocol, protocols)
     }
 
     /// Resets the turn's budget, continues the background decision, and lets the protocols end their expired leases.
@@ -275,14 +275,14 @@ impl LeaderState {
         if self.decider.working.is_sealed() && !self.background.has_branch() {
             self.decider.working.drop_savepoint();
         }
-        self.background.go_on(&mut self.decider, context);
+        self.background.advance(&mut self.decider, context);
         self.decider.deadlines.fill(self.decider.working.state(), context.lease_ages);
         if self.decider.deadlines.is_due(context.awake) {
             // A waiting urgent request may be the heartbeat that renews a lease.
             self.decide_some(context, true);
             self.spent = 0;
         }
-        if !self.decider.working.takes_more(limits) || !self.decider.pipeline.has_room(limits) {
+        if !self.decider.working.takes_more(limits) || !self.decider.pipeline.has_capacity(limits) {
             return;
         }
         let mut spent = Tally::default();
@@ -374,36 +374,42 @@ impl LeaderState {
     ///
     /// While Raft `accepts` no proposals, the deltas and their replies wait. That happens if a lease expires in the
     /// turn that starts a leadership transfer.
-    pub(super) fn want(&mut self, accepts: bool, tag: Tag) -> Option<RaftRequest> {
+    pub(super) fn next_raft_request(&mut self, accepts: bool, tag: Tag) -> Option<RaftRequest> {
         if !self.decider.working.is_sealed() {
             return accepts.then(|| RaftRequest::Propose(self.decider.working.seal()));
         }
-        let owes = |lease| self.checkpoints.owes(lease) || self.background.is_ending(lease);
+        let needs_checkpoint = |lease| self.checkpoints.needs_checkpoint(lease) || self.background.is_ending(lease);
         self.decider
             .replies
-            .begin_barrier(tag, self.decider.pipeline.last_index(), owes)
+            .begin_barrier(tag, self.decider.pipeline.last_index(), needs_checkpoint)
             .then_some(RaftRequest::Barrier(tag))
     }
 
-    /// See [`super::replies::Replies::proven`].
-    pub(in crate::member) fn proven(&mut self, tag: Tag, index: Index, ages: &LeaseAges, awake: u64) -> Vec<Response> {
-        let owes = |lease| self.checkpoints.owes(lease) || self.background.is_ending(lease);
+    /// See [`super::replies::Replies::barrier_confirmed`].
+    pub(in crate::member) fn barrier_confirmed(
+        &mut self,
+        tag: Tag,
+        index: Index,
+        ages: &LeaseAges,
+        awake: u64,
+    ) -> Vec<Response> {
+        let needs_checkpoint = |lease| self.checkpoints.needs_checkpoint(lease) || self.background.is_ending(lease);
         let remaining = |lease| {
             self.decider.deadlines.fill_one(self.decider.working.state(), ages, lease);
             self.decider.deadlines.remaining(lease, awake)
         };
-        self.decider.replies.proven(&mut self.decider.pipeline, tag, index, owes, remaining)
+        self.decider.replies.barrier_confirmed(&mut self.decider.pipeline, tag, index, needs_checkpoint, remaining)
     }
 
     /// Ends the leadership, and declines the requests that were never proposed. Requests in flight get no response,
     /// because their outcome is unknown.
     pub(in crate::member) fn resign(self, discarded: &mut Vec<State>) -> Vec<Response> {
-        let decline = |asker| (asker, LeaderResponse::Declined(Decline::NotLeader));
-        let mut told = self.decider.replies.resign();
-        told.extend(self.background.requesters().map(decline));
+        let decline = |requester| (requester, LeaderResponse::Declined(Decline::NotLeader));
+        let mut responses = self.decider.replies.resign();
+        responses.extend(self.background.requesters().map(decline));
         discarded.extend(self.background.abandon());
-        told.extend(self.decider.backlog.into_requesters().map(decline));
-        told
+        responses.extend(self.decider.backlog.into_requesters().map(decline));
+        responses
     }
 
     /// Whether another turn could make progress at once.
@@ -411,7 +417,7 @@ impl LeaderState {
         let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
         let has_requests = self.decider.backlog.is_ready(is_open) && !self.decider.gathers(limits, now);
         let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
-        self.background.has_background_work() || (waits && self.decider.pipeline.has_room(limits))
+        self.background.has_background_work() || (waits && self.decider.pipeline.has_capacity(limits))
     }
 
     fn leases_are_due(&self, awake: u64) -> bool {
@@ -453,9 +459,9 @@ impl LeaderState {
         self.decider.pipeline.throttle(is_disk_behind);
     }
 
-    /// See [`super::replies::Replies::unproven`].
-    pub(in crate::member) fn unproven(&mut self, tag: Tag) -> Vec<Response> {
-        self.decider.replies.unproven(tag)
+    /// See [`super::replies::Replies::barrier_failed`].
+    pub(in crate::member) fn barrier_failed(&mut self, tag: Tag) -> Vec<Response> {
+        self.decider.replies.barrier_failed(tag)
     }
 
     /// See [`super::replies::Replies::release_reads`].

@@ -77,9 +77,9 @@ struct Applying {
 
 impl Background {
     /// The requester, if no step of its request has taken effect, so that a retry is safe.
-    fn asker(&self) -> Option<Requester> {
+    fn requester(&self) -> Option<Requester> {
         match &self.task {
-            Task::Request(request) if !request.is_begun() => Some(request.asker),
+            Task::Request(request) if !request.is_begun() => Some(request.requester),
             _ => None,
         }
     }
@@ -192,7 +192,7 @@ impl BackgroundQueue {
     }
 
     /// Advances the running decision by one turn's work.
-    pub(super) fn go_on(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
+    pub(super) fn advance(&mut self, decider: &mut Decider, context: &mut DecisionContext<'_>) {
         self.start_job(decider, context);
         let Some(mut first) = self.queue.pop_front() else { return };
         let applying = match std::mem::replace(&mut first.stage, Stage::Waiting) {
@@ -342,7 +342,7 @@ impl BackgroundQueue {
 
     /// The requesters that may repeat their requests with another leader.
     pub(super) fn requesters(&self) -> impl Iterator<Item = Requester> {
-        self.queue.iter().filter_map(Background::asker)
+        self.queue.iter().filter_map(Background::requester)
     }
 
     /// Drops all decisions, and returns the copies of the state that they changed.

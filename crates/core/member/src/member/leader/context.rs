@@ -22,7 +22,7 @@ pub(in crate::member) struct DecisionContext<'a> {
     /// The feature level in force.
     pub(super) level: &'a FeatureLevel,
     /// The lack of disk space that restricts writes, if any.
-    pub(super) scarce: Option<LowSpace>,
+    pub(super) low_space: Option<LowSpace>,
     /// This member.
     pub(super) own: NodeId,
     /// Whether all members accept deltas with a reserved revision: see [`super::background`].
@@ -41,7 +41,7 @@ impl<'a> DecisionContext<'a> {
         lease_ages: &'a LeaseAges,
         membership_state: &'a MembershipState,
         random: &'a mut Random,
-        scarce: Option<LowSpace>,
+        low_space: Option<LowSpace>,
         now: Now,
     ) -> DecisionContext<'a> {
         let level = membership_state.level();
@@ -51,7 +51,7 @@ impl<'a> DecisionContext<'a> {
             committed: machine.state(),
             lease_ages,
             level,
-            scarce,
+            low_space,
             own: environment.options.id,
             may_reserve: level.version >= BACKGROUND_VERSION,
             timeout: environment.options.pacing().election_max,

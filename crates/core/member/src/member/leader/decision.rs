@@ -8,7 +8,7 @@ use super::context::DecisionContext;
 use super::pipeline::Pipeline;
 use super::replies::Replies;
 use super::report::Report;
-use super::verdict::stands_against;
+use super::verdict::find_refusal;
 use super::working::WorkingState;
 use crate::containment::holds;
 use crate::member::common::backlog::Backlog;
@@ -58,7 +58,7 @@ impl Decider {
     ) {
         if let (Task::Request(request), Some(before)) = (&task, before)
             && let Some(refusal) =
-                stands_against(context, protocol, &before, self.working.state(), decided.delta.as_ref())
+                find_refusal(context, protocol, &before, self.working.state(), decided.delta.as_ref())
             && !holds(protocol.id(), || protocol.is_essential(&request.bytes))
         {
             self.working.roll_back_to(before);
@@ -71,9 +71,9 @@ impl Decider {
         self.note(advance, context.awake);
         self.working.count(protocol.id(), decided.delta.as_ref().map_or(0, Bytes::len));
         let is_idle = matches!(task, Task::Expiry(..)) && decided.delta.as_deref().is_some_and(has_one_edit);
-        let going = self.note(decided.delta, context.awake);
+        let revoking = self.note(decided.delta, context.awake);
         match (task, decided.step) {
-            (Task::Request(request), Some(Step::Done(reply))) => self.replies.reply(&request, reply, going),
+            (Task::Request(request), Some(Step::Done(reply))) => self.replies.reply(&request, reply, revoking),
             (Task::Request(request), Some(Step::More(cursor))) => {
                 self.report.of(protocol.id()).steps += 1;
                 self.backlog.resume(Request { cursor, ..request });
@@ -109,7 +109,8 @@ impl Decider {
     pub(super) fn decline(&mut self, context: &DecisionContext<'_>, task: Task, decline: Decline) {
         match task {
             Task::Request(request) => {
-                self.replies.decline(request.asker, LeaderResponse::Declined(decline).after_steps(request.is_begun()));
+                self.replies
+                    .decline(request.requester, LeaderResponse::Declined(decline).after_steps(request.is_begun()));
             }
             Task::Expiry(lease, is_renewed) => self.retry_expiry(context, lease, is_renewed),
         }
@@ -204,7 +205,7 @@ pub(super) fn too_large(context: &DecisionContext<'_>, task: &Task, decided: &De
         (bytes > limit).then_some(Decline::TooLarge { bytes: bytes as u64, limit: limit as u64 })
     };
     let reply = match (task, &decided.step) {
-        (Task::Request(request), Some(Step::Done(reply))) if request.asker.member != context.own => reply.len(),
+        (Task::Request(request), Some(Step::Done(reply))) if request.requester.member != context.own => reply.len(),
         _ => 0,
     };
     exceeds(decided.delta.as_ref().map_or(0, Bytes::len), context.limits.change_bytes)

@@ -76,10 +76,10 @@ impl EntryTimes {
             return None;
         }
         trace.committed = now;
-        for (asker, _) in responses {
-            match trace.requests.iter_mut().find(|(member, ..)| *member == asker.member) {
-                Some((_, first, last)) => (*first, *last) = (asker.number.min(*first), asker.number.max(*last)),
-                None => trace.requests.push((asker.member, asker.number, asker.number)),
+        for (requester, _) in responses {
+            match trace.requests.iter_mut().find(|(member, ..)| *member == requester.member) {
+                Some((_, first, last)) => (*first, *last) = (requester.number.min(*first), requester.number.max(*last)),
+                None => trace.requests.push((requester.member, requester.number, requester.number)),
             }
         }
         Some(trace)

@@ -49,7 +49,7 @@ impl HistoryBound {
             let due = outgrown(history, bytes, limits).max(too_old).map(|due| due.min(context.committed.revision()));
             // A large deletion frees no space while its revision is the compaction point.
             let is_in_the_way =
-                context.scarce.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
+                context.low_space.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
             Some((table, due.max(is_in_the_way.then(|| state.compacted_of(table) + 1))?))
         };
         let due: Vec<_> = state.histories().filter_map(until).collect();
@@ -81,8 +81,8 @@ impl HistoryBound {
 /// others share the rest equally.
 fn fair_share(mut sizes: Vec<u64>, mut total: u64) -> u64 {
     sizes.sort_unstable();
-    for (place, size) in sizes.iter().enumerate() {
-        let share = total / (sizes.len() - place) as u64;
+    for (position, size) in sizes.iter().enumerate() {
+        let share = total / (sizes.len() - position) as u64;
         if *size > share {
             return share;
         }

@@ -154,7 +154,7 @@ impl Leader {
                 }
                 self.active = Some(leading);
             }
-            Err(why) => return environment.fail(DiaryKind::Fatal, why),
+            Err(reason) => return environment.fail(DiaryKind::Fatal, reason),
         }
         if let Some(since) = since {
             let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
@@ -195,7 +195,7 @@ impl Leader {
             leading.release_reads();
         }
         let tag = consensus.new_tag();
-        match leading.want(consensus.raft().accepts_proposals(), tag) {
+        match leading.next_raft_request(consensus.raft().accepts_proposals(), tag) {
             Some(RaftRequest::Propose(batch)) => {
                 let bytes = batch.bytes().len();
                 let last = consensus.raft().last().index;
@@ -227,7 +227,7 @@ impl Leader {
         let more =
             leading.has_work(&environment.protocols, &environment.options.limits, now, environment.clock.awake());
         self.gathers_until = leading.gathers_until(&environment.options.limits, now);
-        environment.hurried = more && may_decide && consensus.raft().accepts_proposals();
+        environment.needs_next_turn = more && may_decide && consensus.raft().accepts_proposals();
         declined
     }
 
@@ -254,7 +254,7 @@ impl Leader {
     ) {
         let after = consensus.raft().last().index.0;
         let followers: BTreeSet<NodeId> =
-            connections.connected().iter().copied().filter(|peer| connections.is_recent(*peer)).collect();
+            connections.connected().iter().copied().filter(|peer| connections.supports_background(*peer)).collect();
         let messages = followers.iter().map(|peer| (*peer, PeerMessage::Announce { after, delta: delta.clone() }));
         environment.effects.send.extend(messages);
         if let Some(leading) = &mut self.active {

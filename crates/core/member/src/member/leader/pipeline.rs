@@ -33,7 +33,7 @@ struct InFlight {
     index: Index,
     state: State,
     /// The responses that wait for the commit of this entry.
-    told: Vec<Response>,
+    responses: Vec<Response>,
     bytes: usize,
     by_protocol: Tally,
 }
@@ -50,11 +50,11 @@ impl Pipeline {
         for (index, batch) in tail {
             let bytes = batch.as_ref().map_or(0, |batch| batch.bytes().len());
             if let Some(batch) = batch {
-                apply_batch(&mut working, &batch).map_err(|why| format!("entry {}: {why}", index.0))?;
+                apply_batch(&mut working, &batch).map_err(|reason| format!("entry {}: {reason}", index.0))?;
             }
             in_flight_bytes += bytes;
             let by_protocol = Tally::default();
-            in_flight.push_back(InFlight { index, state: working.clone(), told: Vec::new(), bytes, by_protocol });
+            in_flight.push_back(InFlight { index, state: working.clone(), responses: Vec::new(), bytes, by_protocol });
         }
         Ok((Pipeline { in_flight, in_flight_bytes, ..Pipeline::default() }, working))
     }
@@ -79,7 +79,7 @@ impl Pipeline {
         self.in_flight.is_empty()
     }
 
-    pub(super) fn has_room(&self, limits: &Limits) -> bool {
+    pub(super) fn has_capacity(&self, limits: &Limits) -> bool {
         self.in_flight_bytes < limits.uncommitted_bytes
     }
 
@@ -103,7 +103,7 @@ impl Pipeline {
         &mut self,
         index: Index,
         state: State,
-        told: Vec<Response>,
+        responses: Vec<Response>,
         bytes: usize,
         by_protocol: Tally,
         now: Now,
@@ -111,7 +111,7 @@ impl Pipeline {
         assert!(self.in_flight.back().is_none_or(|last| last.index < index), "entries are appended in order");
         self.in_flight_bytes += bytes;
         self.uncommitted.add_all(&by_protocol);
-        self.in_flight.push_back(InFlight { index, state, told, bytes, by_protocol });
+        self.in_flight.push_back(InFlight { index, state, responses, bytes, by_protocol });
         self.pacing.proposed(index, now.nanoseconds);
     }
 
@@ -123,17 +123,17 @@ impl Pipeline {
         self.in_flight_bytes -= entry.bytes;
         self.uncommitted.subtract_all(&entry.by_protocol);
         self.pacing.committed(index, now.nanoseconds);
-        Some((entry.state, entry.told))
+        Some((entry.state, entry.responses))
     }
 
     /// The responses that wait for the newest entry in flight.
     pub(super) fn responses_of_last(&mut self) -> Option<&mut Vec<Response>> {
-        self.in_flight.back_mut().map(|last| &mut last.told)
+        self.in_flight.back_mut().map(|last| &mut last.responses)
     }
 
     /// The responses that wait for the newest entry in flight whose index is at most `seen`.
     pub(super) fn responses_at(&mut self, seen: Index) -> Option<&mut Vec<Response>> {
-        self.in_flight.iter_mut().rev().find(|entry| entry.index <= seen).map(|entry| &mut entry.told)
+        self.in_flight.iter_mut().rev().find(|entry| entry.index <= seen).map(|entry| &mut entry.responses)
     }
 
     /// The state after each entry, for fault injection.

@@ -44,7 +44,7 @@ pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, st
     let is_near_own = |id: ProtocolId, limit: u64| {
         protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
     };
-    context.scarce.is_some()
+    context.low_space.is_some()
         || may_pass(limits.counted_bytes(state) + ROWS_PER_REQUEST * limits.quota_row_bytes, limits.quota_hard_bytes)
         || limits
             .protocol_quotas
@@ -131,10 +131,10 @@ fn used(state: &State, protocol: &dyn Protocol) -> u64 {
 
 /// Whether a change is admitted although disks are full. Rows may be rewritten, but the state must not grow. If the
 /// shortage is [strict](LowSpace::is_strict), a change that `puts` rows must shrink the state.
-pub(super) fn admit_scarce(scarce: LowSpace, before: &State, after: &State, puts: bool) -> bool {
+pub(super) fn admit_on_low_space(low_space: LowSpace, before: &State, after: &State, puts: bool) -> bool {
     let grown = after.bytes().saturating_sub(before.bytes());
     let rewritten = grown == 0 || (grown <= HEADER_BYTES && rows(after) <= rows(before));
-    if scarce.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
+    if low_space.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
 }
 
 /// The most bytes that the revisions and counters of one row take.

@@ -44,11 +44,11 @@ pub(super) struct Replies {
     /// The verdicts since the last entry or barrier.
     verdicts: Vec<Verdict>,
     /// The requests for the next barrier.
-    questions: Vec<(Requester, BarrierRequest)>,
+    barrier_requests: Vec<(Requester, BarrierRequest)>,
     barriers: BTreeMap<Tag, Barrier>,
     declined: Vec<Response>,
     /// Replies to requests that end a lease whose rows are deleted in steps. They wait for the last step.
-    going: BTreeMap<LeaseId, Vec<Verdict>>,
+    revoking: BTreeMap<LeaseId, Vec<Verdict>>,
     /// The refusals since the last call of [`Replies::take_refused`].
     refused: RefusedHere,
     /// Set when this leader chose the first revision after a restore. Reads then wait until the ensemble has its new
@@ -61,7 +61,7 @@ pub(super) struct Replies {
 struct Barrier {
     seen: Index,
     verdicts: Vec<Verdict>,
-    questions: Vec<(Requester, BarrierRequest)>,
+    barrier_requests: Vec<(Requester, BarrierRequest)>,
 }
 
 #[derive(Clone, Copy)]
@@ -92,16 +92,16 @@ impl Replies {
 
     /// Queues a request for the next barrier.
     pub(super) fn ask(&mut self, requester: Requester, request: BarrierRequest) {
-        self.questions.push((requester, request));
+        self.barrier_requests.push((requester, request));
     }
 
-    /// Queues a protocol's reply. If the request ends the lease `going` in steps, the reply waits for the last step.
-    pub(super) fn reply(&mut self, request: &Request, reply: Bytes, going: Option<LeaseId>) {
+    /// Queues a protocol's reply. If the request ends the lease `revoking` in steps, the reply waits for the last step.
+    pub(super) fn reply(&mut self, request: &Request, reply: Bytes, revoking: Option<LeaseId>) {
         self.times.decided(request);
-        let is_begun = going.is_some() || request.is_begun();
-        let verdict = Verdict { asker: request.asker, decision: Decision::Reply(reply), is_begun };
-        match going {
-            Some(lease) => self.going.entry(lease).or_default().push(verdict),
+        let is_begun = revoking.is_some() || request.is_begun();
+        let verdict = Verdict { requester: request.requester, decision: Decision::Reply(reply), is_begun };
+        match revoking {
+            Some(lease) => self.revoking.entry(lease).or_default().push(verdict),
             None => self.verdicts.push(verdict),
         }
     }
@@ -114,7 +114,7 @@ impl Replies {
         }
         self.times.decided(request);
         let decision = Decision::Refused(refusal);
-        self.verdicts.push(Verdict { asker: request.asker, decision, is_begun: request.is_begun() });
+        self.verdicts.push(Verdict { requester: request.requester, decision, is_begun: request.is_begun() });
     }
 
     /// Queues a refusal that needs neither a commit nor a barrier.
@@ -124,7 +124,7 @@ impl Replies {
 
     /// Moves the replies that waited for the end of this lease to the next entry.
     pub(super) fn revoked(&mut self, lease: LeaseId) {
-        self.verdicts.extend(self.going.remove(&lease).into_iter().flatten());
+        self.verdicts.extend(self.revoking.remove(&lease).into_iter().flatten());
     }
 
     /// Takes the responses that wait for the commit of the new entry at `index`.
@@ -134,84 +134,84 @@ impl Replies {
         // request could be declined and retried after a later request of its stream has taken effect.
         let waiting = self.barriers.values_mut().flat_map(|barrier| barrier.verdicts.drain(..));
         let verdicts = waiting.chain(self.verdicts.drain(..));
-        let told: Vec<Response> = verdicts.map(|verdict| verdict.resting_on(index)).collect();
+        let responses: Vec<Response> = verdicts.map(|verdict| verdict.into_response(index)).collect();
         self.times.proposed(index, now.nanoseconds);
-        told
+        responses
     }
 
     /// Begins a barrier under `tag` if a reply needs one, and returns whether it did.
     ///
-    /// `seen` is the newest entry in flight. `owes` says whether the log still lacks a change of a lease.
-    pub(super) fn begin_barrier(&mut self, tag: Tag, seen: Index, owes: impl Fn(LeaseId) -> bool) -> bool {
+    /// `seen` is the newest entry in flight. `needs_checkpoint` says whether the log still lacks a change of a lease.
+    pub(super) fn begin_barrier(&mut self, tag: Tag, seen: Index, needs_checkpoint: impl Fn(LeaseId) -> bool) -> bool {
         if self.holds_reads {
             return false;
         }
-        let questions = self.answerable_requests(owes);
-        if self.verdicts.is_empty() && questions.is_empty() {
+        let barrier_requests = self.answerable_requests(needs_checkpoint);
+        if self.verdicts.is_empty() && barrier_requests.is_empty() {
             return false;
         }
         self.times.skip();
-        self.barriers.insert(tag, Barrier { seen, verdicts: std::mem::take(&mut self.verdicts), questions });
+        self.barriers.insert(tag, Barrier { seen, verdicts: std::mem::take(&mut self.verdicts), barrier_requests });
         true
     }
 
     /// Takes the requests for the next barrier. A lease request stays queued while the log lacks a change of its lease.
-    fn answerable_requests(&mut self, owes: impl Fn(LeaseId) -> bool) -> Vec<(Requester, BarrierRequest)> {
-        let mut questions = std::mem::take(&mut self.questions);
-        let owed = |question| matches!(question, BarrierRequest::Lease(lease) if owes(lease));
-        self.questions = questions.extract_if(.., |(_, question)| owed(*question)).collect();
-        questions
+    fn answerable_requests(&mut self, needs_checkpoint: impl Fn(LeaseId) -> bool) -> Vec<(Requester, BarrierRequest)> {
+        let mut barrier_requests = std::mem::take(&mut self.barrier_requests);
+        let awaits_checkpoint = |request| matches!(request, BarrierRequest::Lease(lease) if needs_checkpoint(lease));
+        self.barrier_requests = barrier_requests.extract_if(.., |(_, request)| awaits_checkpoint(*request)).collect();
+        barrier_requests
     }
 
     /// Completes the barrier `tag`, whose read index is `index`. Returns the responses that need no further commit.
-    pub(super) fn proven(
+    pub(super) fn barrier_confirmed(
         &mut self,
         pipeline: &mut Pipeline,
         tag: Tag,
         index: Index,
-        owes: impl Fn(LeaseId) -> bool,
+        needs_checkpoint: impl Fn(LeaseId) -> bool,
         mut remaining: impl FnMut(LeaseId) -> Option<Remaining>,
     ) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
-        let mut told = Vec::new();
+        let mut responses = Vec::new();
         // Lease deadlines reflect the newest decisions, so lease responses wait for the last entry in flight.
         let mut leases = Vec::new();
-        for (asker, question) in barrier.questions {
-            match question {
-                BarrierRequest::Read => told.push((asker, LeaderResponse::Barrier { index: index.0 })),
+        for (requester, request) in barrier.barrier_requests {
+            match request {
+                BarrierRequest::Read => responses.push((requester, LeaderResponse::Barrier { index: index.0 })),
                 // The lease was renewed or has expired meanwhile, and the log lacks that change.
-                BarrierRequest::Lease(lease) if owes(lease) => {
-                    self.questions.push((asker, question));
+                BarrierRequest::Lease(lease) if needs_checkpoint(lease) => {
+                    self.barrier_requests.push((requester, request));
                 }
                 BarrierRequest::Lease(lease) => {
                     let found = remaining(lease);
-                    leases.push((asker, LeaderResponse::Lease { found }));
+                    leases.push((requester, LeaderResponse::Lease { found }));
                 }
             }
         }
         match pipeline.responses_of_last() {
             Some(waiting) => waiting.extend(leases),
-            None => told.extend(leases),
+            None => responses.extend(leases),
         }
         // If the last entry that the verdicts saw is still in flight, they wait for its commit. Otherwise they are sent
         // now. The requesting member must apply both that entry and the read index before it replies.
         let seen = barrier.seen.max(index);
-        let verdicts = barrier.verdicts.into_iter().map(|verdict| verdict.resting_on(seen));
+        let verdicts = barrier.verdicts.into_iter().map(|verdict| verdict.into_response(seen));
         match pipeline.responses_at(barrier.seen) {
             Some(waiting) => waiting.extend(verdicts),
-            None => told.extend(verdicts),
+            None => responses.extend(verdicts),
         }
-        told
+        responses
     }
 
     /// Declines the requests of a failed barrier, so that their members retry with the next leader. That is safe for
     /// requests that changed nothing. A partly applied request gets no response.
-    pub(super) fn unproven(&mut self, tag: Tag) -> Vec<Response> {
+    pub(super) fn barrier_failed(&mut self, tag: Tag) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
-        let askers = barrier.questions.into_iter().map(|(asker, _)| asker);
-        let askers =
-            askers.chain(barrier.verdicts.into_iter().filter(|verdict| !verdict.is_begun).map(|verdict| verdict.asker));
-        askers.map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))).collect()
+        let requesters = barrier.barrier_requests.into_iter().map(|(requester, _)| requester);
+        let requesters = requesters
+            .chain(barrier.verdicts.into_iter().filter(|verdict| !verdict.is_begun).map(|verdict| verdict.requester));
+        requesters.map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))).collect()
     }
 
     /// Takes the refusals that need neither a commit nor a barrier.
@@ -226,14 +226,14 @@ impl Replies {
 
     /// Declines the waiting requests at the end of the leadership. A partly applied request gets no response.
     pub(super) fn resign(mut self) -> Vec<Response> {
-        let decline = |asker| (asker, LeaderResponse::Declined(Decline::NotLeader));
-        let mut told: Vec<Response> = Vec::new();
+        let decline = |requester| (requester, LeaderResponse::Declined(Decline::NotLeader));
+        let mut responses: Vec<Response> = Vec::new();
         for tag in self.barriers.keys().copied().collect::<Vec<_>>() {
-            told.extend(self.unproven(tag));
+            responses.extend(self.barrier_failed(tag));
         }
-        told.extend(self.questions.into_iter().map(|(asker, _)| decline(asker)));
+        responses.extend(self.barrier_requests.into_iter().map(|(requester, _)| decline(requester)));
         let unbegun = self.verdicts.into_iter().filter(|verdict| !verdict.is_begun);
-        told.extend(unbegun.map(|verdict| decline(verdict.asker)));
-        told
+        responses.extend(unbegun.map(|verdict| decline(verdict.requester)));
+        responses
     }
 }

@@ -12,7 +12,7 @@ pub(super) struct Stats {
     /// The cost of each protocol's decisions on this member as leader.
     work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Each protocol's count of panics at its last entry in the diary.
-    told_panics: BTreeMap<ProtocolId, u64>,
+    reported_panics: BTreeMap<ProtocolId, u64>,
 }
 
 impl Stats {
@@ -30,8 +30,8 @@ impl Stats {
         for (&protocol, message) in &report.panics {
             // A line is written only when the count has doubled, so a client's retries do not fill the diary.
             let count = self.work.get(&protocol).map_or(0, |work| work.panics);
-            if count >= 2 * self.told_panics.get(&protocol).copied().unwrap_or(0) {
-                self.told_panics.insert(protocol, count);
+            if count >= 2 * self.reported_panics.get(&protocol).copied().unwrap_or(0) {
+                self.reported_panics.insert(protocol, count);
                 let name = environment.protocols.name(protocol, &environment.options.limits);
                 let line = format!("rolled back a decision of {name} (panic {count}): {message}");
                 environment.diary.note(DiaryKind::Protocol, line);

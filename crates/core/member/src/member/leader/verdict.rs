@@ -5,7 +5,7 @@ use raft::Index;
 use state::{Delta, Edit, State};
 
 use super::context::DecisionContext;
-use super::quota::{OverQuota, admit, admit_scarce};
+use super::quota::{OverQuota, admit, admit_on_low_space};
 use crate::Protocol;
 use crate::member::common::request::{Requester, Response};
 use crate::member::storage::disk_space::LowSpace;
@@ -13,7 +13,7 @@ use crate::message::LeaderResponse;
 
 /// A protocol's decision that waits until its reply may be sent.
 pub(super) struct Verdict {
-    pub(super) asker: Requester,
+    pub(super) requester: Requester,
     pub(super) decision: Decision,
     /// Whether an earlier step of the request has changed the state. Such a request must not be retried.
     pub(super) is_begun: bool,
@@ -44,7 +44,7 @@ pub(super) struct RefusedHere {
 
 impl Verdict {
     /// Builds the response. `index` is the last entry that the decision saw or made.
-    pub(super) fn resting_on(self, index: Index) -> Response {
+    pub(super) fn into_response(self, index: Index) -> Response {
         let index = index.0;
         let is_unfinished = self.is_begun && matches!(self.decision, Decision::Refused(_));
         let outcome = match self.decision {
@@ -56,12 +56,12 @@ impl Verdict {
                 LeaderResponse::NoSpace { index, bytes_left, reserve_bytes }
             }
         };
-        (self.asker, outcome.after_steps(is_unfinished))
+        (self.requester, outcome.after_steps(is_unfinished))
     }
 }
 
 /// The reason to refuse the change from `before` to `after`, if there is one.
-pub(super) fn stands_against(
+pub(super) fn find_refusal(
     context: &DecisionContext<'_>,
     protocol: &dyn Protocol,
     before: &State,
@@ -75,9 +75,9 @@ pub(super) fn stands_against(
         let delta = Delta::decode(delta?).ok()?;
         Some(delta.edits().any(|edit| match edit {
             Ok(Edit::Put { table, .. }) => !table.is_decision_table(),
-            edit => matches!(edit, Ok(Edit::Place { .. } | Edit::Grant { .. })),
+            edit => matches!(edit, Ok(Edit::Import { .. } | Edit::Grant { .. })),
         }))
     };
-    let refused = |scarce: &LowSpace| !admit_scarce(*scarce, before, after, puts().unwrap_or(false));
-    context.scarce.filter(refused).map(Growth::NoSpace)
+    let refused = |low_space: &LowSpace| !admit_on_low_space(*low_space, before, after, puts().unwrap_or(false));
+    context.low_space.filter(refused).map(Growth::NoSpace)
 }

@@ -34,7 +34,7 @@ impl WarmUp {
     /// Aborts the warm-up after a loss of leadership, and declines the waiting requests.
     pub(super) fn end(&mut self) -> Vec<Response> {
         let WarmUp { backlog, .. } = std::mem::take(self);
-        backlog.into_requesters().map(|asker| (asker, LeaderResponse::Declined(Decline::NotLeader))).collect()
+        backlog.into_requesters().map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))).collect()
     }
 
     /// Whether this member is warming up as the leader of `term`.

@@ -75,7 +75,7 @@ impl Checkpoints {
     }
 
     /// Whether the lease was renewed, and its checkpoint is not yet reset.
-    pub(in crate::member) fn owes(&self, lease: LeaseId) -> bool {
+    pub(in crate::member) fn needs_checkpoint(&self, lease: LeaseId) -> bool {
         self.restored.contains(&lease)
     }
 
@@ -113,9 +113,9 @@ impl Checkpoints {
         }
         let mut due = Vec::new();
         let Some(round) = self.round.take() else { return due };
-        for (place, (id, lease)) in state.leases_after(round.cursor).take(LEASES_PER_TURN).enumerate() {
+        for (position, (id, lease)) in state.leases_after(round.cursor).take(LEASES_PER_TURN).enumerate() {
             self.next_round += PAUSE_PER_LEASE;
-            self.round = (place + 1 == LEASES_PER_TURN).then_some(Round { cursor: Some(id), ..round });
+            self.round = (position + 1 == LEASES_PER_TURN).then_some(Round { cursor: Some(id), ..round });
             let grace = deadlines.inherited_grace(id);
             let Some(step) = round.step(lease, ages, grace.is_some()) else { continue };
             let Some(left) = deadlines.remaining(id, awake).filter(|left| left.ttl_milliseconds > 0) else { continue };
@@ -225,9 +225,9 @@ mod tests {
         assert_eq!(bench.left(1), 200);
         bench.deadlines.renew(LeaseId(1), 401 * SECOND);
         bench.checkpoints.heard(&bench.state, LeaseId(1));
-        assert!(bench.checkpoints.is_due(401 * SECOND) && bench.checkpoints.owes(LeaseId(1)));
+        assert!(bench.checkpoints.is_due(401 * SECOND) && bench.checkpoints.needs_checkpoint(LeaseId(1)));
         bench.at(401);
-        assert!(bench.left(1) == 600 && !bench.checkpoints.owes(LeaseId(1)));
+        assert!(bench.left(1) == 600 && !bench.checkpoints.needs_checkpoint(LeaseId(1)));
         bench.checkpoints.heard(&bench.state, LeaseId(1));
         assert!(!bench.checkpoints.is_due(401 * SECOND), "there is no checkpoint to reset");
     }

@@ -84,7 +84,7 @@ impl Bootstrap {
     ) {
         let before = self.refusals.remove(&peer);
         environment.status_due |= before != refusal;
-        self.refusals.extend(refusal.map(|why| (peer, why)));
+        self.refusals.extend(refusal.map(|reason| (peer, reason)));
     }
 
     /// Records the result of the search for an earlier ensemble's backup. `None` permits the bootstrap.
@@ -97,7 +97,7 @@ impl Bootstrap {
         obstacle: Option<String>,
     ) {
         let before = std::mem::replace(&mut self.backup, obstacle);
-        let is_new = |why: &String| before.as_ref() != Some(why) && self.have_data.is_empty();
+        let is_new = |reason: &String| before.as_ref() != Some(reason) && self.have_data.is_empty();
         if let Some(line) = self.backup_obstacle(environment, consensus, machine, membership_state).filter(is_new) {
             environment.diary.note(DiaryKind::Membership, line);
         }
@@ -179,8 +179,8 @@ impl Bootstrap {
         membership_state: &MembershipState,
     ) -> Option<String> {
         let is_wanted = |peer: &NodeId| !connections.is_connected(*peer) && is_known(environment, consensus, *peer);
-        if let Some((peer, why)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
-            return Some(format!("{} refuses this member: {why}", environment.diary.name(*peer)));
+        if let Some((peer, reason)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
+            return Some(format!("{} refuses this member: {reason}", environment.diary.name(*peer)));
         }
         if !self.delays_bootstrap(environment, consensus, machine, membership_state) {
             return None;
@@ -189,8 +189,8 @@ impl Bootstrap {
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
         }
-        if let Some(why) = self.backup_obstacle(environment, consensus, machine, membership_state) {
-            return Some(why);
+        if let Some(reason) = self.backup_obstacle(environment, consensus, machine, membership_state) {
+            return Some(reason);
         }
         let key = if environment.options.limits.bootstrap_waits_for_all() {
             "bootstrap.require_all"

@@ -21,9 +21,9 @@ const CHANGES_WAITING_MAX: usize = 64;
 
 /// A request whose outcome Raft has not reported yet.
 struct PendingChange {
-    asker: Requester,
+    requester: Requester,
     /// The member that the change concerns. `None` for a leadership transfer.
-    about: Option<NodeId>,
+    subject: Option<NodeId>,
 }
 
 /// The changes that are under way or queued at this leader.
@@ -50,21 +50,21 @@ impl Changes {
         connections: &Connections,
         membership_state: &MembershipState,
         now: Now,
-        (asker, change): (Requester, MembershipChange),
+        (requester, change): (Requester, MembershipChange),
     ) -> Option<Response> {
         assert!(self.waiting.len() <= CHANGES_WAITING_MAX, "the queue of changes is bounded");
         if membership_state.is_changing_members(consensus) && self.waiting.len() < CHANGES_WAITING_MAX {
-            self.waiting.push_back((asker, change));
+            self.waiting.push_back((requester, change));
             return None;
         }
         match target(consensus.raft().membership(), &change, change_context(environment, consensus, connections, now)) {
-            Ok((membership, about)) => {
+            Ok((membership, subject)) => {
                 let tag = consensus.new_tag();
-                self.track(tag, PendingChange { asker, about: Some(about) });
+                self.track(tag, PendingChange { requester, subject: Some(subject) });
                 consensus.step(Input::Reconfigure(tag, membership));
                 None
             }
-            Err(refused) => Some((asker, LeaderResponse::Refused(refused))),
+            Err(refused) => Some((requester, LeaderResponse::Refused(refused))),
         }
     }
 
@@ -76,15 +76,15 @@ impl Changes {
         consensus: &mut Consensus,
         connections: &Connections,
         membership_state: &MembershipState,
-        asker: Requester,
+        requester: Requester,
     ) -> Option<Response> {
         match final_level(environment, consensus, connections, membership_state) {
             Ok(level) => {
                 let tag = raise_level(environment, consensus, connections, &level);
-                self.track(tag, PendingChange { asker, about: Some(environment.options.id) });
+                self.track(tag, PendingChange { requester, subject: Some(environment.options.id) });
                 None
             }
-            Err(why) => Some((asker, LeaderResponse::Refused(Refused::Invalid(why)))),
+            Err(reason) => Some((requester, LeaderResponse::Refused(Refused::Invalid(reason)))),
         }
     }
 
@@ -103,9 +103,9 @@ impl Changes {
     }
 
     /// Starts a requested leadership transfer.
-    pub(in crate::member) fn hand_over(&mut self, consensus: &mut Consensus, asker: Requester, to: Option<NodeId>) {
+    pub(in crate::member) fn hand_over(&mut self, consensus: &mut Consensus, requester: Requester, to: Option<NodeId>) {
         let tag = consensus.transfer_leadership(to);
-        self.track(tag, PendingChange { asker, about: None });
+        self.track(tag, PendingChange { requester, subject: None });
     }
 
     fn track(&mut self, tag: Tag, pending: PendingChange) {
@@ -117,7 +117,7 @@ impl Changes {
     #[must_use]
     pub(in crate::member) fn change_committed(&mut self, committed: &Committed<Batch>) -> Option<Response> {
         let pending = self.asked.remove(&committed.tag?)?;
-        Some((pending.asker, LeaderResponse::Changed { index: committed.index.0, member: pending.about? }))
+        Some((pending.requester, LeaderResponse::Changed { index: committed.index.0, member: pending.subject? }))
     }
 
     /// Records an applied entry. A leader may change the membership only after a commit in its own term.
@@ -134,14 +134,14 @@ impl Changes {
             // The refusal is temporary, so the requester retries with this leader or the next.
             None => LeaderResponse::Declined(Decline::NotLeader),
         };
-        Some((pending.asker, outcome))
+        Some((pending.requester, outcome))
     }
 
     /// Finishes a leadership transfer. `by` is the new leader.
     #[must_use]
     pub(in crate::member) fn handed_over(&mut self, tag: Tag, by: NodeId) -> Option<Response> {
         let pending = self.asked.remove(&tag)?;
-        Some((pending.asker, LeaderResponse::Led { by }))
+        Some((pending.requester, LeaderResponse::Led { by }))
     }
 
     /// Whether to propose the ensemble's number now. If so, the next attempt waits for one heartbeat interval.

@@ -174,7 +174,7 @@ impl Joining {
         };
         self.check_replacement(environment, consensus, membership_state, holder, request)?;
         let (without, _) =
-            target(&present, &MembershipChange::Remove { id: holder }, context).map_err(|why| why.to_string())?;
+            target(&present, &MembershipChange::Remove { id: holder }, context).map_err(|reason| reason.to_string())?;
         let learner = present.learners.get(&holder);
         // The holder stays if its successor would be refused.
         let replaced = add(&without, learner.is_some_and(|learner| !learner.promote))?;

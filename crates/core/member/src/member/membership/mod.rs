@@ -146,7 +146,7 @@ impl Cluster {
     }
 
     /// Decides a join request, and proposes the membership change that it needs.
-    pub(super) fn answer_join(
+    pub(super) fn handle_join(
         &mut self,
         environment: &mut Environment,
         consensus: &mut Consensus,
@@ -168,7 +168,7 @@ impl Cluster {
         let (membership, answer) =
             match self.joining.plan_join(environment, consensus, &self.state, &self.changes, context, request) {
                 Ok(step) => step,
-                Err(why) => return JoinAnswer::Waiting(why),
+                Err(reason) => return JoinAnswer::Waiting(reason),
             };
         if let Some(refusal) = consensus.raft().refusal_of_change(&membership) {
             return JoinAnswer::Waiting(Refused::of(refusal).unwrap_or(Refused::ChangeInFlight).to_string());

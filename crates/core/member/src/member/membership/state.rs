@@ -36,7 +36,7 @@ pub(in crate::member) struct MembershipState {
     level: FeatureLevel,
     members: Arc<Members>,
     /// Whether a change has yet to be passed to the peer transport.
-    untold: bool,
+    has_unreported_change: bool,
     /// The ensemble number that this process has proposed, and the placeholder before it (see [`initial_revision`]).
     proposed_identity: Option<(u64, u64)>,
     /// The time of the next address update, in nanoseconds. `None` once the membership has matched the configuration.
@@ -60,7 +60,7 @@ impl MembershipState {
             newest_by: raft.membership_id(),
             level: Roster::of(&applied).level,
             applied,
-            untold: true,
+            has_unreported_change: true,
             proposed_identity: None,
             introduce_at: Some(0),
             retires_at: None,
@@ -123,8 +123,8 @@ impl MembershipState {
 
     /// Whether this member has no entry and no data. It may have voted.
     pub(super) fn is_empty(&self, consensus: &Consensus, machine: &StateMachine) -> bool {
-        let marks = consensus.raft().positions();
-        marks.last == marks.base && self.ensemble_id() == 0 && machine.state().bytes() == 0
+        let positions = consensus.raft().positions();
+        positions.last == positions.base && self.ensemble_id() == 0 && machine.state().bytes() == 0
     }
 
     /// Derives the number of a new ensemble from a random `draw`, and records that number as proposed.
@@ -186,7 +186,7 @@ impl MembershipState {
         self.applied = membership.clone();
         let level = std::mem::replace(&mut self.level, roster.level);
         self.members = Arc::new(Members::of(membership));
-        self.untold = true;
+        self.has_unreported_change = true;
         environment.status_due = true;
         let known = self.members.get(id);
         let is_newest = *membership == self.newest;
@@ -195,8 +195,8 @@ impl MembershipState {
         }
         if belonged && !membership.contains(id) && self.retires_at.is_none() {
             environment.diary.note(DiaryKind::Membership, "was removed from the ensemble".into());
-            let farewell = environment.options.pacing().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
-            self.retires_at = Some(now.nanoseconds.saturating_add(farewell));
+            let grace_period = environment.options.pacing().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
+            self.retires_at = Some(now.nanoseconds.saturating_add(grace_period));
         }
         self.level_applied(environment, connections, &level);
     }
@@ -204,8 +204,8 @@ impl MembershipState {
     /// Stops this member if it does not support the applied level. Notes a higher version in the diary.
     fn level_applied(&self, environment: &mut Environment, connections: &Connections, before: &FeatureLevel) {
         let level = self.level().clone();
-        if let Err(why) = level.check(connections.own()) {
-            return environment.fail(DiaryKind::Fatal, format!("this version {why}: start a newer version"));
+        if let Err(reason) = level.check(connections.own()) {
+            return environment.fail(DiaryKind::Fatal, format!("this version {reason}: start a newer version"));
         }
         if level == *before {
             return;
@@ -220,7 +220,7 @@ impl MembershipState {
     ///
     /// A joining member has no ensemble number yet. So the peer may belong to another ensemble, such as a recovery
     /// drill. That peer's report must not keep the member from following its leader.
-    pub(in crate::member) fn expelled(
+    pub(in crate::member) fn handle_removal(
         &mut self,
         environment: &mut Environment,
         consensus: &Consensus,
@@ -283,9 +283,9 @@ impl MembershipState {
         if is_another && *consensus.raft().membership() != self.newest {
             self.newest = consensus.raft().membership().clone();
             self.roster = Roster::of(&self.newest);
-            self.untold = true;
+            self.has_unreported_change = true;
         }
-        if !std::mem::take(&mut self.untold) {
+        if !std::mem::take(&mut self.has_unreported_change) {
             return;
         }
         environment.status_due = true;

@@ -114,7 +114,7 @@ impl Upgrade {
             }
             Availability::No => {
                 let outcome = LeaderResponse::Declined(Decline::UnknownProtocol(request.protocol));
-                Admission::Declined((request.asker, outcome))
+                Admission::Declined((request.requester, outcome))
             }
         }
     }
@@ -205,8 +205,8 @@ impl Upgrade {
         while let Some(next) = self.waiting.pop(|_, _| true) {
             let request = match next {
                 Next::Decide(request) => request,
-                Next::Refuse(asker) => {
-                    declined.push((asker, LeaderResponse::Declined(Decline::StreamBroken)));
+                Next::Refuse(requester) => {
+                    declined.push((requester, LeaderResponse::Declined(Decline::StreamBroken)));
                     continue;
                 }
             };
@@ -216,7 +216,7 @@ impl Upgrade {
                 enqueue(request);
             } else {
                 let decline = Decline::UnknownProtocol(request.protocol);
-                declined.push((request.asker, LeaderResponse::Declined(decline)));
+                declined.push((request.requester, LeaderResponse::Declined(decline)));
             }
         }
         declined

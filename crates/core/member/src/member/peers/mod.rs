@@ -66,7 +66,7 @@ impl Connections {
     }
 
     /// Records the release that a peer named in its handshake.
-    pub(super) fn met(&mut self, peer: NodeId, release: Release) {
+    pub(super) fn record_release(&mut self, peer: NodeId, release: Release) {
         self.absent.remove(&peer);
         self.others.insert(peer, release);
     }
@@ -83,7 +83,7 @@ impl Connections {
     }
 
     /// Whether a peer supports the messages of [`BACKGROUND_VERSION`].
-    pub(super) fn is_recent(&self, peer: NodeId) -> bool {
+    pub(super) fn supports_background(&self, peer: NodeId) -> bool {
         self.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
     }
 

@@ -24,7 +24,7 @@ const REMEMBERED: usize = 4096;
 /// The number of the leader's hashes that may wait for their entry to be applied here. The oldest are dropped.
 const WAITING: usize = 64;
 /// The interval at which an idle leader repeats its digest, in nanoseconds.
-const TELL_AGAIN: u64 = 400 * MILLISECOND;
+const RESEND_INTERVAL: u64 = 400 * MILLISECOND;
 /// The time that a dispute waits for hashes, in nanoseconds. A follower then stops serving, and may dispute a newer
 /// entry.
 const MISMATCH_TIMEOUT: u64 = 400 * MILLISECOND;
@@ -38,9 +38,9 @@ pub(in crate::member) struct Digests {
     waiting: BTreeMap<u64, (NodeId, u128)>,
     dispute: Option<HashMismatch>,
     /// The index and hash that this leader sent last.
-    told: (u64, u128),
+    last_sent: (u64, u128),
     /// The time of the last digest, in nanoseconds.
-    told_at: u64,
+    sent_at: u64,
     compared: u64,
 }
 
@@ -51,7 +51,7 @@ struct HashMismatch {
     since: u64,
     own: u128,
     /// The hash that each peer has reported.
-    said: BTreeMap<NodeId, u128>,
+    reported_hashes: BTreeMap<NodeId, u128>,
 }
 
 /// The result of a dispute for this member.
@@ -77,15 +77,16 @@ impl HashMismatch {
     /// Counts the hashes of the voters. `id` is this member.
     fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
-        let said = self.said.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
-        for (_, hash) in said.filter(|(member, _)| voters.contains(member)) {
+        let reported_hashes =
+            self.reported_hashes.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
+        for (_, hash) in reported_hashes.filter(|(member, _)| voters.contains(member)) {
             *votes.entry(hash).or_default() += 1;
         }
         let majority = voters.len() / 2 + 1;
         match votes.into_iter().find(|(_, count)| *count >= majority) {
             Some((hash, _)) if hash == self.own => HashVerdict::Right,
             Some((hash, _)) => HashVerdict::Wrong(hash),
-            None => match leader.filter(|_| voters.len() <= 2).and_then(|leader| self.said.get(&leader)) {
+            None => match leader.filter(|_| voters.len() <= 2).and_then(|leader| self.reported_hashes.get(&leader)) {
                 Some(&hash) if hash != self.own => HashVerdict::Wrong(hash),
                 _ => HashVerdict::Open,
             },
@@ -198,7 +199,7 @@ impl Digests {
     pub(in crate::member) fn handle_compared(&mut self, claim: Claim) -> HashCheck {
         let Claim { from, index, hash } = claim;
         if let Some(dispute) = self.dispute.as_mut().filter(|dispute| dispute.index == index) {
-            dispute.said.insert(from, hash);
+            dispute.reported_hashes.insert(from, hash);
             HashCheck::Judge
         } else {
             HashCheck::Nothing
@@ -220,7 +221,7 @@ impl Digests {
         let known = self.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
         if known.is_none() {
             let since = now.nanoseconds;
-            self.dispute = Some(HashMismatch { index, since, own, said: BTreeMap::new() });
+            self.dispute = Some(HashMismatch { index, since, own, reported_hashes: BTreeMap::new() });
             for &peer in connections.connected() {
                 environment.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
             }
@@ -260,7 +261,7 @@ impl Digests {
         }
         let index = dispute.index;
         let own = dispute.own;
-        let leaders = consensus.soft_state().leader.and_then(|leader| dispute.said.get(&leader));
+        let leaders = consensus.soft_state().leader.and_then(|leader| dispute.reported_hashes.get(&leader));
         if let Some(&others) = leaders.filter(|&&hash| hash != own) {
             HashCheck::Suspect(Divergence { index, own, others })
         } else {
@@ -277,14 +278,14 @@ impl Digests {
         now: Now,
         is_leading: bool,
     ) {
-        let telling = (machine.applied().0, machine.state().hash());
-        let again = now.nanoseconds >= self.told_at.saturating_add(TELL_AGAIN);
-        if !is_leading || (self.told == telling && !again) {
+        let current_digest = (machine.applied().0, machine.state().hash());
+        let again = now.nanoseconds >= self.sent_at.saturating_add(RESEND_INTERVAL);
+        if !is_leading || (self.last_sent == current_digest && !again) {
             return;
         }
-        self.told = telling;
-        self.told_at = now.nanoseconds;
-        let (index, hash) = telling;
+        self.last_sent = current_digest;
+        self.sent_at = now.nanoseconds;
+        let (index, hash) = current_digest;
         for &peer in connections.connected() {
             environment.effects.send.push((peer, PeerMessage::Digest { index, hash }));
         }
@@ -310,9 +311,9 @@ impl Digests {
 mod tests {
     use super::*;
 
-    fn judged(own: u128, said: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
-        let said = said.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
-        let dispute = HashMismatch { index: 1, since: 0, own, said };
+    fn judged(own: u128, reported_hashes: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
+        let reported_hashes = reported_hashes.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
+        let dispute = HashMismatch { index: 1, since: 0, own, reported_hashes };
         let voters = (1..=voters).map(NodeId).collect();
         dispute.judge(NodeId(1), Some(NodeId(leader)).filter(|&leader| leader != NodeId(1)), &voters)
     }
@@ -344,8 +345,8 @@ mod tests {
         let mut digests = Digests::default();
         digests.wait(3, NodeId(2), 33);
         for index in 1..=2 * REMEMBERED as u64 {
-            let said = digests.applied(index, u128::from(index));
-            assert_eq!(said, (index == 3).then_some((NodeId(2), 33)));
+            let reported_hashes = digests.applied(index, u128::from(index));
+            assert_eq!(reported_hashes, (index == 3).then_some((NodeId(2), 33)));
         }
         assert_eq!(digests.remembered(1), None);
         assert_eq!(digests.remembered(REMEMBERED as u64 + 1), Some(REMEMBERED as u128 + 1));

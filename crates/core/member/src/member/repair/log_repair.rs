@@ -37,7 +37,7 @@ use crate::{Batch, DataLoss, Inventory, Members, Now, PeerMessage, RepairMessage
 /// The time between two requests for the inventories, in nanoseconds.
 const INVENTORY_EVERY: u64 = 500 * MILLISECOND;
 /// The time after which another peer is asked for entries or for a snapshot, in nanoseconds.
-const ANSWER_TIMEOUT: u64 = 5_000 * MILLISECOND;
+const RESPONSE_TIMEOUT: u64 = 5_000 * MILLISECOND;
 /// An inventory names at most this many spans. A log has one for each term, and one more for each hole.
 const SPANS_MAX: usize = 4096;
 
@@ -190,7 +190,7 @@ impl LogRepair {
             let request = RepairMessage::WantEntries { first, last: span.last.index };
             environment.effects.send.push((source, PeerMessage::Repair(request)));
         }
-        self.step = Some(Step { source, span, until: now.nanoseconds.saturating_add(ANSWER_TIMEOUT) });
+        self.step = Some(Step { source, span, until: now.nanoseconds.saturating_add(RESPONSE_TIMEOUT) });
         true
     }
 
@@ -201,7 +201,7 @@ impl LogRepair {
         let peers = self.inventories.iter().filter(|(_, inventory)| inventory.snapshot > end).map(|(peer, _)| *peer);
         let Some(peer) = peers.min_by_key(|peer| (Some(*peer) <= asked, *peer)) else { return false };
         if due <= now.nanoseconds && !is_receiving {
-            self.snapshot_due = (now.nanoseconds.saturating_add(ANSWER_TIMEOUT), Some(peer));
+            self.snapshot_due = (now.nanoseconds.saturating_add(RESPONSE_TIMEOUT), Some(peer));
             environment.effects.send.push((peer, PeerMessage::WantState { above: end.next().0 }));
         }
         true

@@ -43,7 +43,7 @@ use crate::{Batch, DiaryKind, Now, PeerMessage};
 /// The delay before the leader's snapshot is requested again, in nanoseconds. A transfer takes time, and may fail.
 const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
 /// The interval between leadership transfers during a repair, in nanoseconds. No peer may be ready to lead yet.
-const HAND_ON_EVERY: u64 = 100 * MILLISECOND;
+const TRANSFER_INTERVAL: u64 = 100 * MILLISECOND;
 /// A member under repair still campaigns once in this number of election timeouts.
 const CAMPAIGN_AT: u32 = 8;
 
@@ -61,9 +61,9 @@ pub(in crate::member) struct StateRepair {
     /// The time of the next request for the leader's snapshot, in nanoseconds.
     ask_at: u64,
     /// The earliest time of the next leadership transfer, in nanoseconds of the awake clock.
-    hand_on_at: u64,
+    transfer_at: u64,
     /// The number of attempted leadership transfers since this member started.
-    handed_on: usize,
+    transfer_attempts: usize,
     /// The number of election timeouts during repairs.
     passed: u32,
     /// The number of completed repairs since this member started.
@@ -98,13 +98,13 @@ impl StateRepair {
     ///
     /// The first attempt lets Raft choose (`Some(None)`). Later attempts rotate through `others`, because Raft's choice
     /// may be under repair too and return the leadership.
-    fn hands_on(&mut self, awake: u64, others: &[NodeId]) -> Option<Option<NodeId>> {
-        if awake < self.hand_on_at || others.is_empty() {
+    fn due_transfer(&mut self, awake: u64, others: &[NodeId]) -> Option<Option<NodeId>> {
+        if awake < self.transfer_at || others.is_empty() {
             return None;
         }
-        self.hand_on_at = awake.saturating_add(HAND_ON_EVERY);
-        let turn = self.handed_on.checked_sub(1).and_then(|turn| turn.checked_rem(others.len()));
-        self.handed_on += 1;
+        self.transfer_at = awake.saturating_add(TRANSFER_INTERVAL);
+        let turn = self.transfer_attempts.checked_sub(1).and_then(|turn| turn.checked_rem(others.len()));
+        self.transfer_attempts += 1;
         Some(turn.map(|turn| others[turn]))
     }
 
@@ -168,7 +168,7 @@ impl StateRepair {
     ///
     /// If the caller must give up the state, returns the time at which to ask the leader, in nanoseconds.
     #[must_use]
-    pub(in crate::member) fn decayed(
+    pub(in crate::member) fn handle_state_corruption(
         &self,
         environment: &mut Environment,
         consensus: &Consensus,
@@ -184,12 +184,13 @@ impl StateRepair {
                  this machine's memory".to_string(),
         );
         // A local repair needs a log that continues from the newest snapshot.
-        let helps_itself = snapshots.newest_index().unwrap_or_default() >= consensus.raft().positions().base.index;
-        if !helps_itself && consensus.is_only_voter(environment) {
+        let can_repair_locally =
+            snapshots.newest_index().unwrap_or_default() >= consensus.raft().positions().base.index;
+        if !can_repair_locally && consensus.is_only_voter(environment) {
             environment.fail(DiaryKind::Fatal, NO_COPY.to_owned());
             return None;
         }
-        Some(now.nanoseconds.saturating_add(if helps_itself { ASK_AGAIN } else { 0 }))
+        Some(now.nanoseconds.saturating_add(if can_repair_locally { ASK_AGAIN } else { 0 }))
     }
 
     /// Checks whether the local repair can still succeed, after a failed snapshot or a failed read.
@@ -262,11 +263,11 @@ impl StateRepair {
     }
 
     /// Tries to transfer the leadership, because a member under repair cannot decide requests.
-    pub(in crate::member) fn hand_leadership_on(&mut self, environment: &Environment, consensus: &mut Consensus) {
+    pub(in crate::member) fn transfer_leadership(&mut self, environment: &Environment, consensus: &mut Consensus) {
         assert!(self.is_under_way(), "only a repair causes this transfer");
         let voters = consensus.raft().membership().all_voters().into_iter();
         let others: Vec<NodeId> = voters.filter(|id| *id != environment.options.id).collect();
-        if let Some(to) = self.hands_on(environment.clock.awake(), &others) {
+        if let Some(to) = self.due_transfer(environment.clock.awake(), &others) {
             consensus.transfer_leadership(to);
         }
     }
@@ -330,7 +331,7 @@ impl StateRepair {
         }
         let fetch = consensus.raft().fetch_after(Reader::Driver, received.reached, environment.applied_per_turn());
         if fetch.is_none() || !received.fetched.is_empty() {
-            environment.hurried = true;
+            environment.needs_next_turn = true;
         } else if !std::mem::replace(&mut self.is_fetching, true) {
             environment
                 .effects

@@ -22,7 +22,7 @@ enum QuotaState {
 impl QuotaState {
     /// Updates the value for a state of `bytes`, and returns a diary entry if it has changed. The value falls only when
     /// the size is 1/32 below a quota, so that a size near the quota does not flood the diary.
-    fn look(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
+    fn update(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
         let soft = limits.quota_soft_bytes;
         let hard = limits.quota_hard_bytes;
         let left = |mark: u64| bytes < mark - mark / 32;
@@ -66,7 +66,7 @@ impl QuotaWarnings {
     /// Notes in the diary when the committed state has crossed the soft or the hard quota.
     pub(super) fn check_quota(&mut self, environment: &mut Environment, machine: &StateMachine) {
         if let Some((kind, text)) =
-            self.fill.look(&environment.options.limits, environment.options.limits.counted_bytes(machine.state()))
+            self.fill.update(&environment.options.limits, environment.options.limits.counted_bytes(machine.state()))
         {
             environment.diary.note(kind, format!("{text}. Bytes by protocol: {}", usage(environment, machine)));
             environment.status_due = true;
@@ -111,11 +111,11 @@ mod tests {
     fn each_crossing_of_a_quota_is_reported_once() {
         let limits = Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..Limits::default() };
         let mut fill = QuotaState::default();
-        let mut told = Vec::new();
+        let mut warnings = Vec::new();
         for bytes in [0, 319, 320, 315, 330, 640, 700, 630, 619, 311, 310, 309, 640, 0] {
-            if let Some((kind, _)) = fill.look(&limits, bytes) {
+            if let Some((kind, _)) = fill.update(&limits, bytes) {
                 assert_eq!(kind, DiaryKind::Quota);
-                told.push((bytes, fill));
+                warnings.push((bytes, fill));
             }
         }
         let expected = [
@@ -126,6 +126,6 @@ mod tests {
             (640, QuotaState::Full),
             (0, QuotaState::BelowSoft),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(warnings, expected);
     }
 }

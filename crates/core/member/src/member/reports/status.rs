@@ -20,10 +20,10 @@ pub(in crate::member) fn members(
     connections: &Connections,
     membership_state: &MembershipState,
     space: &Space,
-    core: &RaftStatus,
+    raft_status: &RaftStatus,
 ) -> Vec<MemberStatus> {
-    let matched = |id| match &core.leading {
-        Some(_) if id == environment.options.id => Some(core.last.index.0),
+    let matched = |id| match &raft_status.leading {
+        Some(_) if id == environment.options.id => Some(raft_status.last.index.0),
         Some(leading) => leading.peers.get(&id).map(|peer| peer.matched.0),
         None => None,
     };
@@ -69,15 +69,15 @@ pub(in crate::member) fn counters(
 }
 
 /// Explains why this member shows no leader although it knows one, for [`crate::Status::stall`].
-pub(in crate::member) fn stall_in_words(
+pub(in crate::member) fn describe_stall(
     environment: &Environment,
     consensus: &Consensus,
     progress: &Progress,
     diverged: bool,
 ) -> Option<String> {
-    let why = progress.stall(environment, consensus)?;
+    let reason = progress.stall(environment, consensus)?;
     let leader = leader_in_reach(consensus, diverged)?;
-    Some(format!("{} leads in term {}, but {why}", environment.diary.name(leader), consensus.soft_state().term.0))
+    Some(format!("{} leads in term {}, but {reason}", environment.diary.name(leader), consensus.soft_state().term.0))
 }
 
 /// The leader to show to clients. `None` makes them look for another member.

@@ -77,7 +77,7 @@ struct PendingRequest {
     /// Later requests that share a barrier.
     joined: Vec<RequestTag>,
     stream: StreamId,
-    question: LeaderRequest,
+    leader_request: LeaderRequest,
     deadline: u64,
     is_urgent: bool,
     trace: RequestTrace,
@@ -126,53 +126,69 @@ impl Forwarder {
         now: u64,
         tag: RequestTag,
         stream: StreamId,
-        question: LeaderRequest,
+        leader_request: LeaderRequest,
         is_urgent: bool,
     ) {
-        if let Some(why) = &self.stopped {
-            return self.refuse(tag, stream, why.clone());
+        if let Some(reason) = &self.stopped {
+            return self.refuse(tag, stream, reason.clone());
         }
         if self.broken.contains(&stream) {
             self.fail(tag, Failure::NotApplied(Reason::StreamBroken));
             return;
         }
-        if question == LeaderRequest::Barrier
+        if leader_request == LeaderRequest::Barrier
             && let Some(last) = self.unsent.last()
             && let Some(shared) = self.asked.get_mut(*last)
-            && shared.question == LeaderRequest::Barrier
+            && shared.leader_request == LeaderRequest::Barrier
         {
             shared.joined.push(tag);
             return;
         }
         let deadline = now + self.timeout;
         let trace = RequestTrace { posted: now, ..RequestTrace::default() };
-        self.add(PendingRequest { tag: Some(tag), joined: Vec::new(), stream, question, deadline, is_urgent, trace });
+        self.add(PendingRequest {
+            tag: Some(tag),
+            joined: Vec::new(),
+            stream,
+            leader_request,
+            deadline,
+            is_urgent,
+            trace,
+        });
     }
 
     /// Fails a request that no leader has seen, and breaks its stream.
-    pub(super) fn refuse(&mut self, tag: RequestTag, stream: StreamId, why: Reason) {
-        self.fail(tag, Failure::NotApplied(why));
+    pub(super) fn refuse(&mut self, tag: RequestTag, stream: StreamId, reason: Reason) {
+        self.fail(tag, Failure::NotApplied(reason));
         if stream != StreamId::NONE {
-            self.break_off(stream);
+            self.mark_stream_broken(stream);
         }
     }
 
     /// Answers a request that never goes to the leader.
-    pub(in crate::member) fn answer_here(&mut self, tag: RequestTag, answer: Answer) {
+    pub(in crate::member) fn respond_locally(&mut self, tag: RequestTag, answer: Answer) {
         self.answers.push((tag, Ok(answer)));
     }
 
     /// Queues a request of the member itself. The response is dropped.
-    pub(in crate::member) fn mention(&mut self, now: u64, question: LeaderRequest) {
+    pub(in crate::member) fn post_without_reply(&mut self, now: u64, leader_request: LeaderRequest) {
         let stream = StreamId::NONE;
         let deadline = now + self.timeout;
         let trace = RequestTrace::default();
-        self.add(PendingRequest { tag: None, joined: Vec::new(), stream, question, deadline, is_urgent: false, trace });
+        self.add(PendingRequest {
+            tag: None,
+            joined: Vec::new(),
+            stream,
+            leader_request,
+            deadline,
+            is_urgent: false,
+            trace,
+        });
     }
 
     /// Refuses all future requests of a stream, because one was refused before it was queued. Pending requests
     /// continue.
-    pub(in crate::member) fn break_off(&mut self, stream: StreamId) {
+    pub(in crate::member) fn mark_stream_broken(&mut self, stream: StreamId) {
         self.broken.insert(stream);
     }
 
@@ -180,7 +196,7 @@ impl Forwarder {
         let number = self.next_number;
         asked.trace.number = number;
         self.next_number += 1;
-        if self.window.enter(number, &asked.question, asked.is_urgent) {
+        if self.window.enter(number, &asked.leader_request, asked.is_urgent) {
             self.unsent.insert(number);
         }
         if asked.stream != StreamId::NONE {
@@ -191,7 +207,7 @@ impl Forwarder {
 
     fn remove(&mut self, number: u64) -> Option<PendingRequest> {
         let asked = self.asked.remove(number)?;
-        self.window.leave(number, &asked.question, &mut self.unsent);
+        self.window.leave(number, &asked.leader_request, &mut self.unsent);
         self.doubts.remove(number);
         if let Some(numbers) = self.streams.get_mut(&asked.stream) {
             if numbers.pop_front_if(|first| *first == number).is_none()
@@ -215,7 +231,7 @@ impl Forwarder {
         self.doubts.remove(number);
         let Some(asked) = self.asked.get_mut(number) else { return };
         asked.trace.sent = None;
-        if asked.question.is_decision() {
+        if asked.leader_request.is_decision() {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
             let asked = self.remove(number).expect("the request was just found");
@@ -242,7 +258,7 @@ impl Forwarder {
                 self.unsent.insert(number);
             } else {
                 asked.trace.sent = Some(self.tracer.now);
-                sent.push((number, asked.question.clone(), asked.is_urgent));
+                sent.push((number, asked.leader_request.clone(), asked.is_urgent));
             }
         }
         if elsewhere {
@@ -252,7 +268,7 @@ impl Forwarder {
     }
 
     /// Handles the leader's response to a request. `applied` is the last index applied here.
-    pub(in crate::member) fn told(&mut self, number: u64, outcome: LeaderResponse, applied: u64) {
+    pub(in crate::member) fn handle_response(&mut self, number: u64, outcome: LeaderResponse, applied: u64) {
         if matches!(outcome, LeaderResponse::Declined(Decline::NotLeader)) {
             self.put_back(number);
             return;
@@ -278,7 +294,7 @@ impl Forwarder {
             // The leader refused the request in its proper order, so the stream stays intact.
             LeaderResponse::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
-                let refusal = failure(Reason::over_quota(&asked.question, bytes, limit));
+                let refusal = failure(Reason::over_quota(&asked.leader_request, bytes, limit));
                 self.rest(index, applied, &asked, Err(refusal));
             }
             LeaderResponse::NoSpace { index, bytes_left, reserve_bytes } => {
@@ -305,7 +321,7 @@ impl Forwarder {
                 self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
             }
         }
-        self.tidy(asked.stream);
+        self.prune_stream(asked.stream);
     }
 
     /// Handles the loss of the leader or of its connection. Sent writes fail with an unknown outcome, unless they are
@@ -316,7 +332,7 @@ impl Forwarder {
         for number in sent {
             // The request may have failed already, with its stream.
             let Some(asked) = self.asked.get(number) else { continue };
-            match asked.question {
+            match asked.leader_request {
                 LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade => {
                     let asked = self.remove(number).expect("the request was just found");
                     self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
@@ -330,15 +346,16 @@ impl Forwarder {
 
     /// Completes the transfer requests that this new leader satisfies, and queues the other ones again.
     pub(in crate::member) fn led_by(&mut self, leader: NodeId) {
-        let wish = |asked: &PendingRequest| match asked.question {
+        let is_transfer_done = |asked: &PendingRequest| match asked.leader_request {
             LeaderRequest::Lead { to } => Some(to.is_none_or(|to| to == leader)),
             _ => None,
         };
         let sent = self.asked.iter().filter(|(number, _)| !self.unsent.contains(number));
-        let wishes: Vec<(u64, bool)> = sent.filter_map(|(number, asked)| Some((number, wish(asked)?))).collect();
-        for (number, fulfilled) in wishes {
+        let transfers: Vec<(u64, bool)> =
+            sent.filter_map(|(number, asked)| Some((number, is_transfer_done(asked)?))).collect();
+        for (number, fulfilled) in transfers {
             if fulfilled {
-                self.told(number, LeaderResponse::Led { by: leader }, 0);
+                self.handle_response(number, LeaderResponse::Led { by: leader }, 0);
             } else {
                 self.put_back(number);
             }
@@ -354,7 +371,7 @@ impl Forwarder {
             }
             let is_held = self.window.holds(number);
             let asked = self.remove(number).expect("the request was just found");
-            let failure = match (self.unsent.remove(&number), &asked.question) {
+            let failure = match (self.unsent.remove(&number), &asked.leader_request) {
                 _ if is_held => Failure::NotApplied(self.timed_out()),
                 (true, _) => Failure::NotApplied(Reason::NoLeader),
                 (false, LeaderRequest::Barrier | LeaderRequest::Lease { .. }) => Failure::NotApplied(self.timed_out()),
@@ -363,19 +380,19 @@ impl Forwarder {
             self.give_up(&asked, &failure);
         }
         self.expire_doubts(now);
-        self.expire_resting(now);
+        self.expire_unapplied(now);
     }
 
     /// Fails the answers whose entry was not applied here in time, because this member is cut off or far behind.
-    fn expire_resting(&mut self, now: u64) {
+    fn expire_unapplied(&mut self, now: u64) {
         let mut late = Vec::new();
-        for resting in self.unapplied.values_mut() {
-            late.extend(resting.extract_if(.., |resting| resting.deadline <= now));
+        for awaiting_apply in self.unapplied.values_mut() {
+            late.extend(awaiting_apply.extract_if(.., |awaiting_apply| awaiting_apply.deadline <= now));
         }
-        self.unapplied.retain(|_, resting| !resting.is_empty());
-        for resting in late {
-            let why = self.timed_out();
-            self.fail_resting(resting, &why);
+        self.unapplied.retain(|_, awaiting_apply| !awaiting_apply.is_empty());
+        for awaiting_apply in late {
+            let reason = self.timed_out();
+            self.fail_unapplied(awaiting_apply, &reason);
         }
     }
 
@@ -389,9 +406,9 @@ impl Forwarder {
             if *entry.key() > applied {
                 break;
             }
-            for resting in entry.remove() {
-                self.tracer.finish([resting.tag], resting.trace);
-                self.answers.push((resting.tag, resting.answer));
+            for awaiting_apply in entry.remove() {
+                self.tracer.finish([awaiting_apply.tag], awaiting_apply.trace);
+                self.answers.push((awaiting_apply.tag, awaiting_apply.answer));
             }
         }
     }
@@ -400,11 +417,11 @@ impl Forwarder {
     /// stream is kept until they end.
     pub(in crate::member) fn forget(&mut self, stream: StreamId) {
         self.forgotten.insert(stream);
-        self.tidy(stream);
+        self.prune_stream(stream);
     }
 
     /// Drops a closed stream that has no pending request.
-    fn tidy(&mut self, stream: StreamId) {
+    fn prune_stream(&mut self, stream: StreamId) {
         if self.forgotten.contains(&stream) && !self.streams.contains_key(&stream) {
             self.forgotten.remove(&stream);
             self.broken.remove(&stream);
@@ -412,11 +429,11 @@ impl Forwarder {
     }
 
     /// Fails all pending and future requests, because the member shuts down or must not serve.
-    pub(in crate::member) fn stop(&mut self, why: &Reason) {
-        self.stopped = Some(why.clone());
+    pub(in crate::member) fn stop(&mut self, reason: &Reason) {
+        self.stopped = Some(reason.clone());
         self.streams.clear();
         for (number, asked) in std::mem::take(&mut self.asked).into_items() {
-            let failure = if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(why.clone());
+            let failure = if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(reason.clone());
             self.give_up(&asked, &failure);
         }
         self.unsent.clear();
@@ -424,19 +441,19 @@ impl Forwarder {
         self.doubts = InDoubt::default();
         for (_, waiting) in std::mem::take(&mut self.unapplied) {
             // These requests are committed, but their clients must not read from this member's state.
-            waiting.into_iter().for_each(|resting| self.fail_resting(resting, why));
+            waiting.into_iter().for_each(|awaiting_apply| self.fail_unapplied(awaiting_apply, reason));
         }
     }
 
     /// Fails a request whose answer waits for an entry. A successful write is reported as an unknown outcome.
-    fn fail_resting(&mut self, resting: AwaitingApply, why: &Reason) {
-        let failure = match resting.answer {
-            Ok(Answer::Barrier | Answer::Lease(_)) => Failure::NotApplied(why.clone()),
-            Ok(_) => Failure::Unknown(why.clone()),
+    fn fail_unapplied(&mut self, awaiting_apply: AwaitingApply, reason: &Reason) {
+        let failure = match awaiting_apply.answer {
+            Ok(Answer::Barrier | Answer::Lease(_)) => Failure::NotApplied(reason.clone()),
+            Ok(_) => Failure::Unknown(reason.clone()),
             Err(failure) => failure,
         };
-        self.tracer.finish([resting.tag], resting.trace);
-        self.fail(resting.tag, failure);
+        self.tracer.finish([awaiting_apply.tag], awaiting_apply.trace);
+        self.fail(awaiting_apply.tag, failure);
     }
 
     /// Accepts requests again. Broken streams stay broken.
@@ -470,8 +487,8 @@ impl Forwarder {
             self.answers.extend(answers);
             self.tracer.finish(asked.tags(), trace);
         } else {
-            let resting = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline, trace };
-            self.unapplied.entry(index).or_default().extend(answers.map(resting));
+            let awaiting_apply = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline, trace };
+            self.unapplied.entry(index).or_default().extend(answers.map(awaiting_apply));
         }
     }
 
@@ -482,11 +499,11 @@ impl Forwarder {
             self.fail(tag, failure.clone());
         }
         if asked.stream != StreamId::NONE {
-            // `break_off` may have marked the stream already, but it leaves the earlier requests pending.
+            // `mark_stream_broken` may have marked the stream already, but it leaves the earlier requests pending.
             self.broken.insert(asked.stream);
             self.break_stream(asked.stream);
         }
-        self.tidy(asked.stream);
+        self.prune_stream(asked.stream);
     }
 
     /// Fails all pending requests of a stream.
@@ -496,7 +513,7 @@ impl Forwarder {
             self.doubts.remove(number);
             let failure =
                 if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
-            self.window.leave(number, &asked.question, &mut self.unsent);
+            self.window.leave(number, &asked.leader_request, &mut self.unsent);
             self.unsent.remove(&number);
             self.tracer.finish(asked.tags(), asked.trace);
             for tag in asked.tags() {
@@ -517,7 +534,7 @@ impl Forwarder {
             self.give_up_doubts();
         }
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let is_decision = |asked: &PendingRequest| matches!(asked.question, LeaderRequest::Decide { .. });
+        let is_decision = |asked: &PendingRequest| matches!(asked.leader_request, LeaderRequest::Decide { .. });
         let sent = self.asked.iter().filter(|(number, asked)| is_sent(number) && is_decision(asked));
         let sent: Vec<u64> = sent.map(|(number, _)| number).collect();
         let doubted = former.is_some() && !sent.is_empty();
@@ -550,7 +567,7 @@ impl Forwarder {
     }
 
     /// Fails the requests in doubt if the disconnected peer is the former leader, which can no longer respond.
-    pub(in crate::member) fn parted(&mut self, peer: NodeId) {
+    pub(in crate::member) fn peer_disconnected(&mut self, peer: NodeId) {
         if self.doubts.of == Some(peer) {
             self.give_up_doubts();
         }

@@ -35,7 +35,7 @@ pub(super) struct Requests {
     /// After a refusal by the leader, forwarding waits until this time in nanoseconds, or until the soft state changes.
     forward_again_at: u64,
     /// A renewal or an urgent request came since the last drain.
-    has_sign_of_life: bool,
+    has_keepalive: bool,
     /// The number of read barriers that clients have requested.
     barriers: u64,
 }
@@ -55,7 +55,7 @@ impl Requests {
         let limits = &environment.options.limits;
         let mut forwarder = Forwarder::new(first_number, environment.request_timeout(), limits.protocol_window_bytes());
         forwarder.tracer.threshold = crate::trace::threshold(limits);
-        Requests { forwarder, forward_again_at: 0, has_sign_of_life: false, barriers: 0 }
+        Requests { forwarder, forward_again_at: 0, has_keepalive: false, barriers: 0 }
     }
 
     pub(super) fn barriers(&self) -> u64 {
@@ -79,20 +79,20 @@ impl Requests {
         now: Now,
         tag: RequestTag,
         stream: StreamId,
-        question: LeaderRequest,
+        leader_request: LeaderRequest,
         staleness: Staleness,
     ) {
         // The leader alone answers for leases, so this member's state does not matter to them.
-        if staleness.is_far_behind && !matches!(question, LeaderRequest::Lease { .. }) {
+        if staleness.is_far_behind && !matches!(leader_request, LeaderRequest::Lease { .. }) {
             return self.forwarder.refuse(tag, stream, Reason::Behind);
         }
-        let is_urgent = environment.is_urgent(&question);
-        let needs_state = matches!(question, LeaderRequest::Decide { .. } | LeaderRequest::Barrier);
+        let is_urgent = environment.is_urgent(&leader_request);
+        let needs_state = matches!(leader_request, LeaderRequest::Decide { .. } | LeaderRequest::Barrier);
         if needs_state && !is_urgent && staleness.is_lag_overdue {
             return self.forwarder.refuse(tag, stream, Reason::NoLeader);
         }
-        self.has_sign_of_life |= is_urgent || matches!(question, LeaderRequest::Lease { renew: true, .. });
-        self.forwarder.post(now.nanoseconds, tag, stream, question, is_urgent);
+        self.has_keepalive |= is_urgent || matches!(leader_request, LeaderRequest::Lease { renew: true, .. });
+        self.forwarder.post(now.nanoseconds, tag, stream, leader_request, is_urgent);
     }
 
     pub(super) fn count_barrier(&mut self) {
@@ -100,8 +100,8 @@ impl Requests {
     }
 
     /// Whether a renewal or an urgent request was posted since the last call.
-    pub(super) fn take_sign_of_life(&mut self) -> bool {
-        std::mem::take(&mut self.has_sign_of_life)
+    pub(super) fn take_keepalive(&mut self) -> bool {
+        std::mem::take(&mut self.has_keepalive)
     }
 
     /// Ends the pause that follows a refusal by the leader.
@@ -138,27 +138,27 @@ impl Requests {
             return;
         }
         let is_first = connections.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
-        let is_recent = connections.is_recent(leader);
-        for (number, mut question, _) in self.forwarder.send(true) {
-            if let LeaderRequest::Decide { client, stream, .. } = &mut question
-                && (!is_recent || *stream != StreamId::NONE)
+        let supports_background = connections.supports_background(leader);
+        for (number, mut leader_request, _) in self.forwarder.send(true) {
+            if let LeaderRequest::Decide { client, stream, .. } = &mut leader_request
+                && (!supports_background || *stream != StreamId::NONE)
             {
                 *client = 0;
             }
-            if is_first && question == LeaderRequest::FinishUpgrade {
-                let why = "the leader runs an older version: upgrade all members first".to_owned();
-                self.told(
+            if is_first && leader_request == LeaderRequest::FinishUpgrade {
+                let reason = "the leader runs an older version: upgrade all members first".to_owned();
+                self.handle_response(
                     environment,
                     consensus,
                     machine,
                     now,
                     leader,
-                    (number, LeaderResponse::Refused(Refused::Invalid(why))),
+                    (number, LeaderResponse::Refused(Refused::Invalid(reason))),
                 );
                 continue;
             }
             let term = consensus.soft_state().term.0;
-            environment.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
+            environment.effects.send.push((leader, PeerMessage::Forward { number, term, leader_request }));
         }
     }
 
@@ -175,13 +175,13 @@ impl Requests {
         let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
         if let (Some(leader), Some(number)) = (leader, probe) {
             let term = former.term.0;
-            let question = LeaderRequest::Barrier;
-            environment.effects.send.push((leader, PeerMessage::Forward { number, term, question }));
+            let leader_request = LeaderRequest::Barrier;
+            environment.effects.send.push((leader, PeerMessage::Forward { number, term, leader_request }));
         }
     }
 
     /// Handles the response to a request or a probe of this member.
-    pub(super) fn told(
+    pub(super) fn handle_response(
         &mut self,
         environment: &mut Environment,
         consensus: &Consensus,
@@ -201,7 +201,7 @@ impl Requests {
             // Pause before the retry: either a new leader appears soon, or the leadership transfer fails.
             self.forward_again_at = now.nanoseconds.saturating_add(environment.options.pacing().heartbeat);
         }
-        self.forwarder.told(number, outcome, machine.applied().0);
+        self.forwarder.handle_response(number, outcome, machine.applied().0);
     }
 
     /// Delivers this leader's responses, to its own clients or to the peers that forwarded the requests.
@@ -212,13 +212,20 @@ impl Requests {
         connections: &Connections,
         machine: &StateMachine,
         now: Now,
-        told: impl IntoIterator<Item = Response>,
+        responses: impl IntoIterator<Item = Response>,
     ) {
-        for (asker, outcome) in told {
-            if asker.member == environment.options.id {
-                self.told(environment, consensus, machine, now, asker.member, (asker.number, outcome));
+        for (requester, outcome) in responses {
+            if requester.member == environment.options.id {
+                self.handle_response(
+                    environment,
+                    consensus,
+                    machine,
+                    now,
+                    requester.member,
+                    (requester.number, outcome),
+                );
             } else {
-                tell(environment, connections, asker, outcome);
+                send_response(environment, connections, requester, outcome);
             }
         }
     }
@@ -249,20 +256,24 @@ pub(super) fn forward_touch(
 /// Sends the second probe to a former leader. It is a `Decide` request, so that it follows the writes in their lane. It
 /// is always declined, because term 0 has no leader.
 fn send_last_probe(environment: &mut Environment, to: NodeId, number: u64) {
-    let question =
+    let leader_request =
         LeaderRequest::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
-    environment.effects.send.push((to, PeerMessage::Forward { number, term: 0, question }));
+    environment.effects.send.push((to, PeerMessage::Forward { number, term: 0, leader_request }));
 }
 
 /// Sends a response to a peer, in a form that the peer's release understands. Without such a form, nothing is sent.
-pub(super) fn tell(
+pub(super) fn send_response(
     environment: &mut Environment,
     connections: &Connections,
-    asker: Requester,
+    requester: Requester,
     outcome: LeaderResponse,
 ) {
-    let outcome = if connections.is_recent(asker.member) { Some(outcome) } else { outcome.for_older_member() };
+    let outcome =
+        if connections.supports_background(requester.member) { Some(outcome) } else { outcome.for_older_member() };
     if let Some(outcome) = outcome {
-        environment.effects.send.push((asker.member, PeerMessage::ForwardResponse { number: asker.number, outcome }));
+        environment
+            .effects
+            .send
+            .push((requester.member, PeerMessage::ForwardResponse { number: requester.number, outcome }));
     }
 }

@@ -35,13 +35,13 @@ impl Window {
     }
 
     /// Adds a request, and returns whether it may be sent now. If not, [`Window::leave`] releases it later.
-    pub(super) fn enter(&mut self, number: u64, question: &LeaderRequest, is_urgent: bool) -> bool {
-        let LeaderRequest::Decide { protocol, client, stream, request } = question else { return true };
+    pub(super) fn enter(&mut self, number: u64, leader_request: &LeaderRequest, is_urgent: bool) -> bool {
+        let LeaderRequest::Decide { protocol, client, stream, request } = leader_request else { return true };
         let flow = Flow::of(*client, *stream);
         let bytes = request.len() + REQUEST_BYTES;
         let open = self.protocols.entry(*protocol).or_default();
-        let has_room = open.bytes < self.limit && open.waiting.is_empty();
-        if has_room || (is_urgent && !open.waiting.contains(flow)) {
+        let has_capacity = open.bytes < self.limit && open.waiting.is_empty();
+        if has_capacity || (is_urgent && !open.waiting.contains(flow)) {
             open.bytes += bytes;
             return true;
         }
@@ -51,8 +51,8 @@ impl Window {
     }
 
     /// Removes a finished request. The waiting requests that now fit the window join `unsent`.
-    pub(super) fn leave(&mut self, number: u64, question: &LeaderRequest, unsent: &mut BTreeSet<u64>) {
-        let LeaderRequest::Decide { protocol, request, .. } = question else { return };
+    pub(super) fn leave(&mut self, number: u64, leader_request: &LeaderRequest, unsent: &mut BTreeSet<u64>) {
+        let LeaderRequest::Decide { protocol, request, .. } = leader_request else { return };
         if self.held.remove(&number) {
             return;
         }

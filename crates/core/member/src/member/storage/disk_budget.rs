@@ -37,7 +37,7 @@ pub(in crate::member) struct Disks {
     usage: Option<DiskUsage>,
     budget: Budget,
     /// The recent measurements of the room, in bytes, newest last.
-    rooms: VecDeque<u64>,
+    measurements: VecDeque<u64>,
     /// [`Budget::history_bytes`] of the connected peers that have reported it.
     peers: BTreeMap<NodeId, u64>,
     /// Whether the history budget has ever been small. From then on, each measurement is sent to the peers.
@@ -67,13 +67,13 @@ impl Default for Budget {
 }
 
 impl Budget {
-    fn of(usage: DiskUsage, room: u64, state: &State, limits: &Limits) -> Budget {
+    fn of(usage: DiskUsage, available_bytes: u64, state: &State, limits: &Limits) -> Budget {
         let live_bytes = state.bytes() + state.decision_bytes();
         let segment = limits.segment_bytes;
         let reserve = segment.saturating_mul(limits.reserve_segments as u64);
-        let rest = room.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
+        let rest = available_bytes.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
         let for_log = usage.free_bytes.saturating_add(usage.reserve_bytes).saturating_sub(reserve);
-        let is_tight = for_log < (room / 4).min(4 * segment);
+        let is_tight = for_log < (available_bytes / 4).min(4 * segment);
         // More snapshots would free no segment, or would write large data again and again.
         let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
         let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
@@ -109,13 +109,13 @@ impl Disks {
         let peers_understand = membership_state.level().version >= HISTORY_ROOM_VERSION;
         let limits = &environment.options.limits;
         let state = machine.state();
-        if self.rooms.len() == MEASUREMENTS {
-            self.rooms.pop_front();
+        if self.measurements.len() == MEASUREMENTS {
+            self.measurements.pop_front();
         }
-        self.rooms
+        self.measurements
             .push_back(usage.free_bytes.saturating_add(usage.log_bytes + usage.reserve_bytes + usage.snapshot_bytes));
-        let room = self.rooms.iter().copied().max().unwrap_or_default();
-        self.budget = Budget::of(usage, room, state, limits);
+        let available_bytes = self.measurements.iter().copied().max().unwrap_or_default();
+        self.budget = Budget::of(usage, available_bytes, state, limits);
         self.usage = Some(usage);
         let bytes = self.budget.history_bytes;
         let is_near = state.history_bytes() > bytes / 2;
@@ -127,7 +127,7 @@ impl Disks {
         }
         if is_near && is_below_limits && !std::mem::replace(&mut self.is_noted, true) {
             let line = format!(
-                "limits the history to {bytes} bytes, because its disk has room for only {room}. Enlarge the disk to keep more old \
+                "limits the history to {bytes} bytes, because its disk has room for only {available_bytes}. Enlarge the disk to keep more old \
                  revisions"
             );
             environment.diary.note(DiaryKind::Space, line);
@@ -147,7 +147,7 @@ impl Disks {
     }
 
     /// The bytes of history that fit the disks of all voters. Learners do not count, because no commit needs them.
-    pub(in crate::member) fn room_for_history(
+    pub(in crate::member) fn history_budget(
         &self,
         environment: &Environment,
         consensus: &Consensus,
@@ -160,7 +160,7 @@ impl Disks {
             return voters.map(|(_, bytes)| *bytes).fold(self.budget.history_bytes, u64::min);
         }
         let least = least_history_bytes(&environment.options.limits);
-        if is_majority(membership, |id| space.has_room(environment, connections, id)) {
+        if is_majority(membership, |id| space.has_space(environment, connections, id)) {
             least
         } else {
             least.min(LAST_HISTORY_BYTES)
@@ -177,7 +177,7 @@ impl Disks {
         peer: NodeId,
     ) {
         if consensus.raft().membership().is_voter(peer) {
-            let bytes = self.room_for_history(environment, consensus, connections, space);
+            let bytes = self.history_budget(environment, consensus, connections, space);
             let name = environment.diary.name(peer);
             let line = format!("limits the history to {bytes} bytes, because the disk of {name} is full");
             environment.diary.note(DiaryKind::Space, line);

@@ -86,7 +86,7 @@ impl Space {
         })
     }
 
-    fn own_room(&self) -> Option<DiskSpace> {
+    fn own_space(&self) -> Option<DiskSpace> {
         self.own.as_ref().map(|&DiskShortage { bytes_left, reserve_bytes, waits, .. }| DiskSpace {
             bytes_left,
             reserve_bytes,
@@ -137,7 +137,7 @@ impl Space {
             environment.diary.note(DiaryKind::Space, line.into());
         }
         environment.status_due = true;
-        let room = self.own_room();
+        let room = self.own_space();
         let to_all = connections.connected().iter().map(|&peer| (peer, PeerMessage::Space { room }));
         environment.effects.send.extend(to_all);
         before.is_none()
@@ -173,7 +173,7 @@ impl Space {
 
     /// Reports a shortage to a newly connected peer.
     pub(in crate::member) fn send_disk_space(&self, environment: &mut Environment, peer: NodeId) {
-        if let Some(room) = self.own_room() {
+        if let Some(room) = self.own_space() {
             environment.effects.send.push((peer, PeerMessage::Space { room: Some(room) }));
         }
     }
@@ -194,7 +194,7 @@ impl Space {
     }
 
     /// Transfers the leadership to the voter with the longest log among those with free space.
-    pub(in crate::member) fn leave_leading_to_others(
+    pub(in crate::member) fn transfer_leadership_if_short(
         &mut self,
         environment: &mut Environment,
         consensus: &mut Consensus,
@@ -208,7 +208,7 @@ impl Space {
         let status = consensus.raft().status();
         let Some(leading) = status.leading.filter(|leading| leading.transfer.is_none()) else { return };
         let peers =
-            leading.peers.iter().filter(|(id, peer)| peer.heard && self.has_room(environment, connections, **id));
+            leading.peers.iter().filter(|(id, peer)| peer.heard && self.has_space(environment, connections, **id));
         let voters = peers.filter(|(id, _)| status.membership.voters.contains(id));
         let Some(successor) = voters.max_by_key(|(id, peer)| (peer.matched, Reverse(**id))).map(|(&id, _)| id) else {
             return;
@@ -234,7 +234,7 @@ impl Space {
             .membership()
             .all_voters()
             .into_iter()
-            .any(|id| self.has_room(environment, connections, id));
+            .any(|id| self.has_space(environment, connections, id));
         if !self.is_short() || !others {
             return false;
         }
@@ -243,17 +243,17 @@ impl Space {
     }
 
     /// The shortage for which the leader must refuse growth, if there is one.
-    pub(in crate::member) fn scarce(
+    pub(in crate::member) fn low_space(
         &self,
         environment: &Environment,
         consensus: &Consensus,
         connections: &Connections,
     ) -> Option<LowSpace> {
-        let own = self.own_room();
+        let own = self.own_space();
         let membership = consensus.raft().membership();
         let of_others = self.peers.iter().filter(|(id, _)| membership.is_voter(**id)).map(|(_, room)| *room);
         let least = own.into_iter().chain(of_others).min_by_key(|room| room.bytes_left)?;
-        if own.is_none() && is_majority(membership, |id| self.has_room(environment, connections, id)) {
+        if own.is_none() && is_majority(membership, |id| self.has_space(environment, connections, id)) {
             return None;
         }
         Some(LowSpace { bytes_left: least.bytes_left, reserve_bytes: least.reserve_bytes })
@@ -266,7 +266,7 @@ impl Space {
         consensus: &Consensus,
         is_stalled: impl Fn(NodeId) -> bool,
     ) -> bool {
-        let own = self.own_room();
+        let own = self.own_space();
         let waits = |id: NodeId| {
             let room = if id == environment.options.id { own } else { self.peers.get(&id).copied() };
             room.is_some_and(|room| room.waits)
@@ -280,9 +280,9 @@ impl Space {
     }
 
     /// Whether the member `id` is reachable and not short.
-    pub(super) fn has_room(&self, environment: &Environment, connections: &Connections, id: NodeId) -> bool {
-        let there = id == environment.options.id || connections.is_connected(id);
-        there && !self.is_peer_short(environment, id)
+    pub(super) fn has_space(&self, environment: &Environment, connections: &Connections, id: NodeId) -> bool {
+        let is_reachable = id == environment.options.id || connections.is_connected(id);
+        is_reachable && !self.is_peer_short(environment, id)
     }
 }
 

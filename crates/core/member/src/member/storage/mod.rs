@@ -141,7 +141,7 @@ impl Storage {
         if self.snapshots.newest_index().is_some_and(|newest| newest >= above) {
             self.catch_up.send_snapshot(environment, consensus, connections, peer);
         } else {
-            self.snapshots.want(peer, above);
+            self.snapshots.request_for_peer(peer, above);
         }
     }
 
@@ -165,7 +165,7 @@ impl Storage {
     pub(super) fn corruption_found(&mut self, environment: &mut Environment, corruption: &Corruption) {
         self.scrub.corruption_found(environment, corruption);
         match corruption {
-            Corruption::Segment { .. } => self.snapshots.order_and_let_go(),
+            Corruption::Segment { .. } => self.snapshots.request_with_compaction(),
             Corruption::Snapshot { file, .. } => {
                 self.snapshots.lost(file);
                 self.catch_up.cancel_compaction();
@@ -174,9 +174,9 @@ impl Storage {
     }
 
     /// Records an unreadable entry, and schedules the snapshot that replaces it.
-    pub(super) fn read_met_damage(&mut self, environment: &mut Environment, index: Index, description: String) {
-        self.scrub.read_met_damage(environment, index, description);
-        self.snapshots.order_and_let_go();
+    pub(super) fn note_unreadable_entry(&mut self, environment: &mut Environment, index: Index, description: String) {
+        self.scrub.note_unreadable_entry(environment, index, description);
+        self.snapshots.request_with_compaction();
     }
 
     /// Records whether this member's disk is full. A new shortage schedules a snapshot, so that the log can shrink.
@@ -189,13 +189,13 @@ impl Storage {
         shortage: Option<DiskShortage>,
     ) {
         if self.space.disk_short(environment, connections, machine, now, shortage) {
-            self.snapshots.order_and_let_go();
+            self.snapshots.request_with_compaction();
         }
     }
 
     /// Schedules a snapshot on a full disk, if it would be clearly smaller than the previous one.
     pub(super) fn snapshot_if_shrunk(&mut self, consensus: &Consensus, machine: &StateMachine, is_repairing: bool) {
-        if self.space.has_shrunk(machine) && self.snapshots.order_smaller_snapshot(consensus, machine, is_repairing) {
+        if self.space.has_shrunk(machine) && self.snapshots.request_smaller_snapshot(consensus, machine, is_repairing) {
             self.space.note_saved(machine);
         }
     }

@@ -15,7 +15,7 @@ use crate::{DiaryKind, Now, ScrubStatus};
 /// The scrub's counters and findings since the member started.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct ScrubState {
-    told: ScrubStatus,
+    totals: ScrubStatus,
     /// The description of each damaged segment that is still part of the log, by file name.
     damaged: BTreeMap<String, String>,
     /// The newest entry whose read failed, and the error.
@@ -25,17 +25,17 @@ pub(in crate::member) struct ScrubState {
 impl ScrubState {
     /// The scrub's status. Unreadable entries up to `base` are omitted, because they are compacted.
     pub(in crate::member) fn status(&self, base: Index) -> ScrubStatus {
-        let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, what)| what);
-        ScrubStatus { damaged: self.damaged.values().chain(unreadable).cloned().collect(), ..self.told.clone() }
+        let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, description)| description);
+        ScrubStatus { damaged: self.damaged.values().chain(unreadable).cloned().collect(), ..self.totals.clone() }
     }
 
     /// Records a completed round of the scrub.
     pub(in crate::member) fn scrubbed(&mut self, environment: &mut Environment, now: Now, files: u64, bytes: u64) {
-        let told = &mut self.told;
-        told.rounds += 1;
-        told.bytes += bytes;
-        told.files = files;
-        told.last_unix_milliseconds = now.unix_milliseconds;
+        let totals = &mut self.totals;
+        totals.rounds += 1;
+        totals.bytes += bytes;
+        totals.files = files;
+        totals.last_unix_milliseconds = now.unix_milliseconds;
         environment.status_due = true;
     }
 
@@ -44,13 +44,13 @@ impl ScrubState {
         match corruption {
             Corruption::Segment { file, what } => {
                 if self.damaged.insert(file.clone(), what.clone()).is_none() {
-                    self.told.found += 1;
+                    self.totals.found += 1;
                     let follows = "a fresh snapshot replaces this part of the log";
                     environment.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
                 }
             }
             Corruption::Snapshot { what, .. } => {
-                self.told.found += 1;
+                self.totals.found += 1;
                 let follows = "a fresh snapshot replaces it";
                 environment.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
             }
@@ -58,20 +58,22 @@ impl ScrubState {
     }
 
     /// Counts a failed read as a finding, because the segment is purged before a scrub can reach it.
-    pub(super) fn read_met_damage(&mut self, environment: &mut Environment, index: Index, what: String) {
+    pub(super) fn note_unreadable_entry(&mut self, environment: &mut Environment, index: Index, description: String) {
         environment.status_due = true;
-        self.told.found += 1;
-        environment.diary.note(DiaryKind::Damage, format!("{what}; a fresh snapshot replaces this part of the log"));
+        self.totals.found += 1;
+        environment
+            .diary
+            .note(DiaryKind::Damage, format!("{description}; a fresh snapshot replaces this part of the log"));
         let unreadable = &mut self.unreadable;
-        *unreadable = unreadable.take().max(Some((index, what)));
+        *unreadable = unreadable.take().max(Some((index, description)));
     }
 
     /// Records that a damaged segment has left the log.
     pub(in crate::member) fn corruption_gone(&mut self, environment: &mut Environment, file: &str) {
-        if let Some(what) = self.damaged.remove(file) {
-            self.told.healed += 1;
+        if let Some(description) = self.damaged.remove(file) {
+            self.totals.healed += 1;
             environment.status_due = true;
-            let line = format!("damaged file removed ({what}): a checked snapshot replaces it");
+            let line = format!("damaged file removed ({description}): a checked snapshot replaces it");
             environment.diary.note(DiaryKind::Repaired, line);
         }
     }

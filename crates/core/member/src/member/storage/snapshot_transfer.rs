@@ -38,19 +38,19 @@ impl Transfers {
     ) {
         environment.status_due = true;
         let name = environment.diary.name(peer);
-        let way = if sending { format!("to {name}") } else { format!("from {name}") };
+        let direction = if sending { format!("to {name}") } else { format!("from {name}") };
         let new = |bytes, total| SnapshotTransferStatus { peer, sending, bytes, total, resumed: 0 };
         let known = self.under_way.get_mut(&(peer, sending));
         let line = match step {
             SnapshotTransferStep::Began { total } => {
                 self.under_way.insert((peer, sending), new(0, total));
-                format!("snapshot {way} started: {total} bytes")
+                format!("snapshot {direction} started: {total} bytes")
             }
             SnapshotTransferStep::Resumed { at, total } => {
                 let transfer = self.under_way.entry((peer, sending)).or_insert(new(at, total));
                 transfer.bytes = at;
                 transfer.resumed += 1;
-                format!("snapshot {way} resumed at byte {at} of {total}")
+                format!("snapshot {direction} resumed at byte {at} of {total}")
             }
             SnapshotTransferStep::At(bytes) => {
                 if let Some(transfer) = known {
@@ -62,15 +62,15 @@ impl Transfers {
                 if let Some(transfer) = known {
                     transfer.bytes = at;
                 }
-                format!("snapshot {way} interrupted at byte {at}: {why}")
+                format!("snapshot {direction} interrupted at byte {at}: {why}")
             }
             SnapshotTransferStep::Done => {
                 self.under_way.remove(&(peer, sending));
-                format!("snapshot {way} complete")
+                format!("snapshot {direction} complete")
             }
             SnapshotTransferStep::Failed { why } => {
                 self.under_way.remove(&(peer, sending));
-                format!("snapshot {way} failed: {why}")
+                format!("snapshot {direction} failed: {why}")
             }
         };
         environment.diary.note(DiaryKind::Snapshot, line);

@@ -36,7 +36,7 @@ use super::disk_space::Space;
 use crate::clock::MILLISECOND;
 use crate::diary::SNAPSHOT_FAILED;
 use crate::member::apply::StateMachine;
-use crate::member::common::diary::text::place;
+use crate::member::common::diary::text::describe_log_id;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::SnapshotRequest;
 use crate::member::consensus::Consensus;
@@ -72,7 +72,7 @@ pub(in crate::member) struct SnapshotPlan {
     /// The earliest start of a snapshot for a peer after a failure, in nanoseconds.
     wanted_from: u64,
     /// Whether the next compaction reaches the newest snapshot, because the log is damaged or the disk is full.
-    letting_go: bool,
+    forces_compaction: bool,
     /// The peers that wait for a snapshot of this leader, each with the entry that the snapshot must reach.
     wanted_by: BTreeMap<NodeId, Index>,
 }
@@ -102,19 +102,19 @@ impl SnapshotPlan {
         self.peak_bytes = self.peak_bytes.max(data + history);
         if self.peak_bytes > 2 * data + 3 * history + START_SURPLUS_BYTES {
             self.peak_bytes = data + history;
-            self.order_now();
+            self.request_now();
         }
     }
 
     /// Schedules a snapshot of the current state, or of a later one.
-    pub(in crate::member) fn order_now(&mut self) {
+    pub(in crate::member) fn request_now(&mut self) {
         self.needed_from = Some(0);
     }
 
     /// Schedules a snapshot, and the compaction of the whole log that it covers.
-    pub(super) fn order_and_let_go(&mut self) {
-        self.order_now();
-        self.letting_go = true;
+    pub(super) fn request_with_compaction(&mut self) {
+        self.request_now();
+        self.forces_compaction = true;
     }
 
     /// Schedules a replacement for a lost snapshot file. No compaction may rely on the lost one.
@@ -123,7 +123,7 @@ impl SnapshotPlan {
         if newest.is_some_and(|index| file.ends_with(&format!("{:020}", index.0))) {
             self.newest = None;
         }
-        self.order_now();
+        self.request_now();
     }
 
     /// Drops the captured states that are not being written yet, because they are suspect or outdated.
@@ -161,7 +161,7 @@ impl SnapshotPlan {
         self.follow_size(machine.state(), &environment.options.limits);
         let raft = consensus.raft();
         if let Some(order) = self.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
-            let line = format!("writes a snapshot of {}", place(order.meta.last));
+            let line = format!("writes a snapshot of {}", describe_log_id(order.meta.last));
             environment.diary.note(DiaryKind::Snapshot, line);
             environment.effects.save_snapshot = Some(order);
             consensus.save_term_starts(environment);
@@ -209,14 +209,14 @@ impl SnapshotPlan {
         let meta = meta.or_else(|| consensus.raft().meta_at(machine.applied()))?;
         assert!(meta.last.index <= machine.applied(), "a snapshot covers only applied entries");
         if let Some(newest) = self.newest.as_ref().filter(|newest| newest.last.index >= meta.last.index) {
-            return std::mem::take(&mut self.letting_go).then(|| newest.clone());
+            return std::mem::take(&mut self.forces_compaction).then(|| newest.clone());
         }
         self.under_way = true;
         if meta.last.index == machine.applied() {
             self.needed = self.needed_from.take().is_some();
             self.applied_bytes = 0;
         }
-        self.letting_go |= is_short;
+        self.forces_compaction |= is_short;
         let alone = is_short || budget.keeps_one_snapshot;
         let mut state = smaller.unwrap_or_else(|| machine.state().clone());
         state.write_as(membership_state.level().formats());
@@ -226,7 +226,7 @@ impl SnapshotPlan {
 
     /// Captures the current state for the next snapshot. Returns `false` during a repair, or if a captured state
     /// already waits.
-    pub(super) fn order_smaller_snapshot(
+    pub(super) fn request_smaller_snapshot(
         &mut self,
         consensus: &Consensus,
         machine: &StateMachine,
@@ -247,12 +247,14 @@ impl SnapshotPlan {
         disks: &Disks,
         meta: SnapshotMeta,
     ) -> Compaction {
-        environment.diary.note(DiaryKind::Snapshot, format!("has written a snapshot of {}", place(meta.last)));
+        environment
+            .diary
+            .note(DiaryKind::Snapshot, format!("has written a snapshot of {}", describe_log_id(meta.last)));
         self.under_way = false;
         let received = self.newest.clone().filter(|newest| newest.last.index > meta.last.index);
         let meta = received.unwrap_or(meta);
         let before = self.newest.replace(meta.clone());
-        if std::mem::take(&mut self.letting_go) {
+        if std::mem::take(&mut self.forces_compaction) {
             Compaction::Now(meta)
         } else if disks.budget().is_tight {
             Compaction::WhenUnneeded(meta)
@@ -266,9 +268,9 @@ impl SnapshotPlan {
         environment: &mut Environment,
         space: &Space,
         now: Now,
-        why: &str,
+        reason: &str,
     ) {
-        environment.diary.note(DiaryKind::Snapshot, format!("{SNAPSHOT_FAILED}: {why}"));
+        environment.diary.note(DiaryKind::Snapshot, format!("{SNAPSHOT_FAILED}: {reason}"));
         self.under_way = false;
         self.wanted_from = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
         // A routine snapshot waits for the next interval, because the log keeps all entries. Others are retried soon:
@@ -285,7 +287,7 @@ impl SnapshotPlan {
     }
 
     /// Records that a peer waits for a snapshot of entry `above` or a later one.
-    pub(super) fn want(&mut self, peer: NodeId, above: Index) {
+    pub(super) fn request_for_peer(&mut self, peer: NodeId, above: Index) {
         self.wanted_by.insert(peer, above);
     }
 

@@ -340,7 +340,7 @@ fn log_findings(report: &log::RecoveryReport, findings: &mut Vec<String>) {
         let records = cut.records;
         info!("truncated the log after a crash: {records} unacknowledged records, {file} from byte {offset}");
     }
-    if report.identity_mended {
+    if report.identity_repaired {
         let finding = "repaired the corrupt `identity` file: the rest of it matches this member";
         warn!("{finding}");
         findings.push(finding.to_owned());

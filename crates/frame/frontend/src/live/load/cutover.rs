@@ -209,7 +209,7 @@ impl<'s, 't> Cutover<'s, 't> {
             let key = &staged_key[ROW_PREFIX_BYTES..];
             let row = Row::from_encoded(staged.value()).expect(STAGED);
             let lease = self.staged_lease(row.lease()).map_or(LeaseId::NONE, |lease| lease.id);
-            self.transaction.place(table, key, row.value(), RowNumbers { lease, ..numbers(&row) }).expect(STAGED);
+            self.transaction.import_row(table, key, row.value(), RowNumbers { lease, ..numbers(&row) }).expect(STAGED);
             self.transaction.delete(IMPORTS, &staged_key);
         }
         Ok(())

@@ -37,7 +37,7 @@ impl Leaders {
                 }
                 continue;
             };
-            let changes = state.changes_left_of(etcd::KEYS, *revision + 1).unwrap();
+            let changes = state.unreclaimed_changes_of(etcd::KEYS, *revision + 1).unwrap();
             let changes = changes.filter(|change| change.table == etcd::KEYS);
             if let Some(newest) = changes.inspect(|change| store::apply(group, change)).last() {
                 group.advance(newest.revision, now);

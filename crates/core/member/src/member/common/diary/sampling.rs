@@ -28,7 +28,7 @@ impl DiarySampler {
         if self.series.len() >= SERIES_MAX {
             self.series.clear();
         }
-        let series = self.series.entry((kind, essence(text))).or_insert(Series { count: 0, last: now.nanoseconds });
+        let series = self.series.entry((kind, series_key(text))).or_insert(Series { count: 0, last: now.nanoseconds });
         if now.nanoseconds.saturating_sub(series.last) > PAUSE {
             series.count = 0;
         }
@@ -44,7 +44,7 @@ impl DiarySampler {
 }
 
 /// The text without its numbers; names keep their digits.
-fn essence(text: &str) -> String {
+fn series_key(text: &str) -> String {
     let without =
         |word: &str| if word.starts_with(|first: char| first.is_ascii_digit()) { "#".into() } else { word.to_owned() };
     text.split(' ').map(without).collect::<Vec<String>>().join(" ")

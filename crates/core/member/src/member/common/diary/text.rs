@@ -40,24 +40,31 @@ impl Names {
     }
 
     /// Describes the refusal of a vote. In the text, "it" is the refusing member.
-    pub(super) fn vote_refusal(&self, why: VoteRefusal) -> String {
-        match why {
+    pub(super) fn vote_refusal(&self, reason: VoteRefusal) -> String {
+        match reason {
             VoteRefusal::TermPassed(term) => format!("it is in term {} already", term.0),
             VoteRefusal::LeaderAlive(Some(leader)) => format!("it has a live leader, {}", self.of(leader)),
             VoteRefusal::LeaderAlive(None) => "it waits for a possible leader".into(),
-            VoteRefusal::LogBehind { asker, own } => {
-                format!("its log ends with {}, the candidate's with {}", place(own), place(asker))
+            VoteRefusal::LogBehind { candidate, own } => {
+                format!(
+                    "its log ends with {}, the candidate's with {}",
+                    describe_log_id(own),
+                    describe_log_id(candidate)
+                )
             }
             VoteRefusal::VotedFor(other) => format!("it voted for {} in that term", self.of(other)),
             VoteRefusal::Repairing(lost) => {
-                format!("its disk lost entries up to {}, and the candidate's log ends before them", place(lost))
+                format!(
+                    "its disk lost entries up to {}, and the candidate's log ends before them",
+                    describe_log_id(lost)
+                )
             }
         }
     }
 
     /// Describes why Raft refused a request.
-    pub(super) fn refusal(&self, why: RaftRefusal) -> String {
-        match why {
+    pub(super) fn refusal(&self, reason: RaftRefusal) -> String {
+        match reason {
             RaftRefusal::NotLeader { hint: Some(leader) } => format!("{} is the leader now", self.of(leader)),
             RaftRefusal::NotLeader { hint: None } => "it lost leadership".into(),
             RaftRefusal::Overwritten => "another entry was committed in its place".into(),
@@ -81,8 +88,8 @@ impl Names {
         }
     }
 
-    fn invalid(&self, why: InvalidMembership) -> String {
-        match why {
+    fn invalid(&self, reason: InvalidMembership) -> String {
+        match reason {
             InvalidMembership::NoVoters => "it has no voter".into(),
             InvalidMembership::VoterAndLearner(id) => format!("{} is both voter and learner", self.of(id)),
             InvalidMembership::PriorityOfStranger(id) => {
@@ -98,18 +105,18 @@ impl Names {
     /// Describes a membership: "voters m1, m2 and m3; learner m4".
     pub(super) fn membership(&self, membership: &Membership) -> String {
         let set = |ids: &BTreeSet<NodeId>| self.listed(&ids.iter().copied().collect::<Vec<_>>());
-        let mut words = format!("voters {}", set(&membership.voters));
+        let mut description = format!("voters {}", set(&membership.voters));
         if membership.is_joint() {
-            words += &format!(" together with the majority of {}", set(&membership.outgoing));
+            description += &format!(" together with the majority of {}", set(&membership.outgoing));
         }
         for (&id, learner) in &membership.learners {
-            words += &format!("; learner {}", self.of(id));
-            words += if learner.promote { ", to become a voter" } else { "" };
+            description += &format!("; learner {}", self.of(id));
+            description += if learner.promote { ", to become a voter" } else { "" };
         }
         for (&id, priority) in &membership.priorities {
-            words += &format!("; {} has priority {priority}", self.of(id));
+            description += &format!("; {} has priority {priority}", self.of(id));
         }
-        words
+        description
     }
 }
 
@@ -123,13 +130,13 @@ fn listed(names: &[String]) -> String {
 }
 
 /// Describes a log ID: "entry 7 of term 2".
-pub(in crate::member) fn place(id: LogId) -> String {
+pub(in crate::member) fn describe_log_id(id: LogId) -> String {
     format!("entry {} of term {}", id.index.0, id.term.0)
 }
 
 /// Describes the cause of a leadership transfer.
-pub(super) fn transfer(why: TransferCause) -> &'static str {
-    match why {
+pub(super) fn transfer(reason: TransferCause) -> &'static str {
+    match reason {
         TransferCause::Asked => "requested",
         TransferCause::DiskStalled => "slow disk: a write exceeded the election timeout",
         TransferCause::Preferred => "the new leader has a higher priority",

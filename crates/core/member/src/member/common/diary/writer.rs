@@ -41,7 +41,7 @@ pub(in crate::member) struct DiaryWriter {
     heard: BTreeMap<NodeId, u64>,
     lost: BTreeMap<NodeId, u64>,
     /// The peers whose lost connection has no diary entry yet.
-    lost_untold: BTreeSet<NodeId>,
+    unreported_losses: BTreeSet<NodeId>,
     connected: BTreeSet<NodeId>,
     /// When this member began to campaign, if it does.
     campaign: Option<u64>,
@@ -75,7 +75,7 @@ impl DiaryWriter {
             changes: VecDeque::new(),
             heard: BTreeMap::new(),
             lost: BTreeMap::new(),
-            lost_untold: BTreeSet::new(),
+            unreported_losses: BTreeSet::new(),
             connected: BTreeSet::new(),
             campaign: None,
             tally: None,
@@ -102,8 +102,8 @@ impl DiaryWriter {
         }
         let paused = milliseconds(now.nanoseconds.saturating_sub(before));
         let facts = Facts { took_milliseconds: Some(paused), ..Facts::default() };
-        let why = "no CPU time, or the process was stopped";
-        self.write(DiaryKind::Paused, format!("paused for {paused} ms: {why}"), facts);
+        let reason = "no CPU time, or the process was stopped";
+        self.write(DiaryKind::Paused, format!("paused for {paused} ms: {reason}"), facts);
     }
 
     /// A message of this peer arrived.
@@ -125,7 +125,7 @@ impl DiaryWriter {
         self.connected.remove(&peer);
         self.round_trips.lost(peer);
         // The entry waits until `take`, because Raft may report the more specific loss of the leader.
-        self.lost_untold.insert(peer);
+        self.unreported_losses.insert(peer);
     }
 
     /// Records the start of a write to the log.
@@ -190,7 +190,7 @@ impl DiaryWriter {
 
     /// Returns the entries since the last call.
     pub(in crate::member) fn take(&mut self) -> Vec<DiaryEntry> {
-        for peer in std::mem::take(&mut self.lost_untold) {
+        for peer in std::mem::take(&mut self.unreported_losses) {
             self.connection_lost(peer, format!("lost the connection to {}", self.name(peer)));
         }
         // The entry about the start goes first, even if other events preceded the first turn.

@@ -47,7 +47,7 @@ fn empty_members_bootstrap_nothing_until_the_store_is_known_to_hold_no_backup() 
         let mut ensemble = Ensemble::apart(size, limits, Timing::default());
         let all = &ALL[..if size == 1 { 1 } else { 3 }];
         ensemble.connect(all);
-        let tell = |ensemble: &mut Ensemble, obstacle: Option<&str>| {
+        let report_check = |ensemble: &mut Ensemble, obstacle: Option<&str>| {
             for id in all {
                 ensemble.seats.get_mut(id).unwrap().member.backup_checked(obstacle.map(str::to_owned));
             }
@@ -55,9 +55,9 @@ fn empty_members_bootstrap_nothing_until_the_store_is_known_to_hold_no_backup() 
         };
         ensemble.pass(WAIT * 2);
         assert!(!has_leader(&ensemble) && obstacle(&ensemble, ALL[0]).contains("backup.url"));
-        tell(&mut ensemble, Some("it holds a backup"));
+        report_check(&mut ensemble, Some("it holds a backup"));
         assert!(!has_leader(&ensemble) && obstacle(&ensemble, ALL[0]) == "it holds a backup");
-        tell(&mut ensemble, None);
+        report_check(&mut ensemble, None);
         assert!(has_leader(&ensemble));
     }
 }

@@ -56,8 +56,8 @@ fn the_log_that_is_kept_for_a_member_is_bounded() {
     let before = log_start(&ensemble);
     write(&mut ensemble);
     assert!(log_start(&ensemble).0 > before.0 + 50);
-    let told = ensemble.told(ensemble.leader(), DiaryKind::Snapshot);
-    assert_eq!(told.iter().filter(|line| line.contains("limits.catch_up_log_bytes = 8000 reached")).count(), 1);
+    let diary_lines = ensemble.diary_lines(ensemble.leader(), DiaryKind::Snapshot);
+    assert_eq!(diary_lines.iter().filter(|line| line.contains("limits.catch_up_log_bytes = 8000 reached")).count(), 1);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_member_refuses_requests_during_a_long_transfer_before_it_forwards_them() {
 fn a_snapshot_that_arrives_during_a_write_starts_no_second_write_and_stays_the_newest() {
     let (mut ensemble, behind) = sending(1 << 20);
     let member = &mut ensemble.seats.get_mut(&behind).expect("the member exists").member;
-    member.storage.snapshots.order_now();
+    member.storage.snapshots.request_now();
     let slow = (0..2).find_map(|_| member.drain(ensemble.now).save_snapshot).expect("the disk has all entries");
     arrive(&mut ensemble);
     write(&mut ensemble);

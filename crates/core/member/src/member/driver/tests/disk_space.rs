@@ -42,9 +42,12 @@ fn a_leader_hands_over_to_a_member_with_room_and_nothing_is_refused_there() {
     ensemble.done(full, &Ask::Put(b"b", 100));
     ensemble.pass(Duration::from_secs(5));
     assert_eq!(ensemble.leader(), next, "the new leader stays");
-    let told = ensemble.told(full, DiaryKind::Space);
-    assert!(told[0].contains("no space left") && told[0].contains("900 of 1000 bytes are left"), "{told:?}");
-    assert!(told[1].contains(&format!("transfers leadership to m{}", next.0)), "{told:?}");
+    let diary_lines = ensemble.diary_lines(full, DiaryKind::Space);
+    assert!(
+        diary_lines[0].contains("no space left") && diary_lines[0].contains("900 of 1000 bytes are left"),
+        "{diary_lines:?}"
+    );
+    assert!(diary_lines[1].contains(&format!("transfers leadership to m{}", next.0)), "{diary_lines:?}");
     for seen_by in 1..=3 {
         for member in 1..=3 {
             assert_eq!(disk_full(&ensemble, NodeId(seen_by), NodeId(member)), member == full.0);
@@ -52,7 +55,7 @@ fn a_leader_hands_over_to_a_member_with_room_and_nothing_is_refused_there() {
     }
     ensemble.step(full, Event::DiskShort(None));
     ensemble.pass(Duration::from_millis(200));
-    assert!(ensemble.told(full, DiaryKind::Space)[2].contains("disk has space again after 5"));
+    assert!(ensemble.diary_lines(full, DiaryKind::Space)[2].contains("disk has space again after 5"));
     assert!((1..=3).all(|member| !disk_full(&ensemble, next, NodeId(member))));
 }
 
@@ -129,8 +132,11 @@ fn a_follower_whose_reserve_is_used_up_acknowledges_nothing_and_goes_on_in_order
     ensemble.step(full, Event::DiskShort(None));
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(matched(&ensemble), Some(ensemble.seat(leader).member.machine.applied().0));
-    let told = ensemble.told(full, DiaryKind::Space).join("\n");
-    assert!(told.contains("writes wait for space") && told.contains("waiting writes are done"), "{told}");
+    let diary_lines = ensemble.diary_lines(full, DiaryKind::Space).join("\n");
+    assert!(
+        diary_lines.contains("writes wait for space") && diary_lines.contains("waiting writes are done"),
+        "{diary_lines}"
+    );
 }
 
 #[test]
@@ -187,7 +193,7 @@ fn a_member_with_a_full_disk_campaigns_after_those_with_room() {
     assert!(
         ensemble.seat(leader).member.leader.is_active() && ensemble.seat(leader).member.machine.applied() > applied
     );
-    assert!(ensemble.told(full, DiaryKind::Leader).len() == 1, "the full member led once to replicate its log");
+    assert!(ensemble.diary_lines(full, DiaryKind::Leader).len() == 1, "the full member led once to replicate its log");
 }
 
 #[test]
@@ -281,7 +287,7 @@ fn a_follower_with_a_full_disk_saves_the_state_without_its_history_although_its_
     rewrite(&mut ensemble);
     // The follower's first snapshot holds all history, and fails only after the reserve is used up.
     let member = &mut ensemble.seats.get_mut(&full).expect("the member exists").member;
-    member.storage.snapshots.order_now();
+    member.storage.snapshots.request_now();
     assert!((0..2).any(|_| member.drain(ensemble.now).save_snapshot.is_some()));
     ensemble.step(full, short(900));
     ensemble.pass(Duration::from_millis(200));

@@ -21,7 +21,7 @@ fn request_of(ensemble: &Ensemble, id: NodeId) -> JoinRequest {
 }
 
 /// The leader's answer to the second of two requests that are further apart than `replace_after`.
-fn insist(ensemble: &mut Ensemble, request: &JoinRequest) -> JoinAnswer {
+fn retry_join(ensemble: &mut Ensemble, request: &JoinRequest) -> JoinAnswer {
     let join = || Event::Join { tag: RequestTag(0), request: Box::new(request.clone()) };
     ensemble.step(ensemble.leader(), join());
     ensemble.pass(REPLACE_AFTER * 2);
@@ -33,7 +33,7 @@ fn insist(ensemble: &mut Ensemble, request: &JoinRequest) -> JoinAnswer {
 }
 
 fn waits_with(answer: &JoinAnswer, words: &str) -> bool {
-    matches!(answer, JoinAnswer::Waiting(why) if why.contains(words))
+    matches!(answer, JoinAnswer::Waiting(reason) if reason.contains(words))
 }
 
 #[test]
@@ -41,15 +41,19 @@ fn only_a_silent_member_at_the_same_address_is_replaced() {
     let mut ensemble = three();
     let holder = ensemble.follower();
     let request = request_of(&ensemble, holder);
-    assert!(waits_with(&insist(&mut ensemble, &request), "replace_after"));
+    assert!(waits_with(&retry_join(&mut ensemble, &request), "replace_after"));
     ensemble.cut(holder, true);
     for number in [holder.0, 0x1_0000 + holder.0] {
         let mut copied = request.clone();
         copied.member.id = NodeId(number);
         copied.member.peer = "elsewhere:7271".into();
-        assert!(waits_with(&insist(&mut ensemble, &copied), "belongs to the member at"));
+        assert!(waits_with(&retry_join(&mut ensemble, &copied), "belongs to the member at"));
     }
-    assert_eq!(insist(&mut ensemble, &request), JoinAnswer::Adding, "the first request has removed the silent member");
+    assert_eq!(
+        retry_join(&mut ensemble, &request),
+        JoinAnswer::Adding,
+        "the first request has removed the silent member"
+    );
 }
 
 #[test]
@@ -62,7 +66,7 @@ fn no_member_joins_while_a_release_without_member_numbers_runs() {
     request.member.peer = "m4:7271".into();
     for number in [4, 0x1_0004] {
         request.member.id = NodeId(number);
-        assert!(waits_with(&insist(&mut ensemble, &request), "too old"));
+        assert!(waits_with(&retry_join(&mut ensemble, &request), "too old"));
     }
 }
 

@@ -39,8 +39,8 @@ fn a_leader_that_is_cut_off_stops_answering_within_an_election_timeout() {
     ensemble.pass(Timing::default().election_max + TICK);
     let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
     assert_eq!((status.leader, status.can_read, status.can_commit), (None, false, false));
-    let why = ensemble.told(leader, DiaryKind::StepDown);
-    assert!(why[0].contains("lost the quorum: contact to 1 of 3 voters"), "{why:?}");
+    let reason = ensemble.diary_lines(leader, DiaryKind::StepDown);
+    assert!(reason[0].contains("lost the quorum: contact to 1 of 3 voters"), "{reason:?}");
 
     ensemble.step(leader, Event::Barrier { tag: RequestTag(2) });
     ensemble.pass(limits.request_timeout + Timing::default().heartbeat * 2);
@@ -61,7 +61,7 @@ fn a_paused_leader_is_deposed_and_its_successor_gets_a_longer_timeout() {
     let second = ensemble.leader();
     assert_ne!(second, first);
     assert!(allowance(&ensemble) > 1_000, "{}", allowance(&ensemble));
-    assert!(ensemble.told(follower, DiaryKind::Patience)[0].contains(&format!("m{} paused for", first.0)));
+    assert!(ensemble.diary_lines(follower, DiaryKind::Patience)[0].contains(&format!("m{} paused for", first.0)));
 
     ensemble.stand_still(second, longest + TICK * 2);
     assert_eq!(ensemble.leader(), second, "no member campaigned");
@@ -145,15 +145,18 @@ fn a_member_that_grants_a_vote_does_not_campaign_in_the_same_turn() {
     let seat = ensemble.seats.get_mut(&voter).expect("the member exists");
     seat.diary.clear();
     assert!(seat.member.deadline() <= now.nanoseconds);
-    let marks = seat.member.raft().positions();
-    let term = marks.ballot.term.next().expect("there are more terms");
-    let message = Message::RequestVote { last: marks.last, transfer: false };
+    let positions = seat.member.raft().positions();
+    let term = positions.ballot.term.next().expect("there are more terms");
+    let message = Message::RequestVote { last: positions.last, transfer: false };
     let message = PeerMessage::Raft(Envelope { from: candidate, to: voter, term, message });
     seat.member.step(now, Event::Peer { from: candidate, message });
     seat.member.step(now, Event::Tick);
     seat.diary.extend(seat.member.drain(now).diary);
-    assert_eq!(ensemble.told(voter, DiaryKind::Vote), [format!("grants m{} its vote for term {term}", candidate.0)]);
-    assert_eq!(ensemble.told(voter, DiaryKind::Campaign), [""; 0]);
+    assert_eq!(
+        ensemble.diary_lines(voter, DiaryKind::Vote),
+        [format!("grants m{} its vote for term {term}", candidate.0)]
+    );
+    assert_eq!(ensemble.diary_lines(voter, DiaryKind::Campaign), [""; 0]);
 }
 
 #[test]
@@ -163,9 +166,9 @@ fn a_leader_that_is_to_stop_hands_over_first() {
     ensemble.step(leader, Event::Resign);
     assert_ne!(ensemble.leader(), leader, "the transfer waits for no timer");
     let successor = ensemble.leader().0;
-    let told = ensemble.told(leader, DiaryKind::Transfer);
-    assert_eq!(told, [format!("transfers leadership to m{successor}: requested")]);
-    assert_eq!(ensemble.told(leader, DiaryKind::TransferFailed), [""; 0]);
+    let diary_lines = ensemble.diary_lines(leader, DiaryKind::Transfer);
+    assert_eq!(diary_lines, [format!("transfers leadership to m{successor}: requested")]);
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::TransferFailed), [""; 0]);
 }
 
 #[test]
@@ -203,7 +206,7 @@ fn a_connection_to_the_former_leader_does_not_prove_its_leadership() {
 
 #[test]
 fn a_decision_in_the_turn_of_a_leadership_transfer_waits_for_its_outcome() {
-    let mut met = 0;
+    let mut expiries = 0;
     for number in 0..50 {
         let mut ensemble = Ensemble::new(3, Limits::default());
         let leader = ensemble.leader();
@@ -214,10 +217,10 @@ fn a_decision_in_the_turn_of_a_leadership_transfer_waits_for_its_outcome() {
         ensemble.now.nanoseconds += u64::try_from(TICK.as_nanos()).expect("a short time");
         // In one iteration, the lease expires in the same turn in which the transfer begins.
         ensemble.step(leader, Event::Lead { tag: RequestTag(9), to: None });
-        met += expired(&ensemble) - before;
+        expiries += expired(&ensemble) - before;
         ensemble.pass(Duration::from_secs(3));
         assert_ne!(ensemble.leader(), leader);
         assert_eq!(ensemble.answers.remove(&9).map(|answer| answer.is_ok()), Some(true));
     }
-    assert!(met > 0, "the lease never expired in the turn of the transfer");
+    assert!(expiries > 0, "the lease never expired in the turn of the transfer");
 }

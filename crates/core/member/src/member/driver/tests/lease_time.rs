@@ -31,7 +31,7 @@ fn lose_leader(ensemble: &mut Ensemble) {
 
 /// Applies `change` every `period` seconds, and returns the seconds until the only lease expires. A partitioned leader
 /// reconnects within a second.
-fn life(ensemble: &mut Ensemble, period: u64, change: Change) -> u64 {
+fn lease_lifetime(ensemble: &mut Ensemble, period: u64, change: Change) -> u64 {
     for second in 1..300 {
         ensemble.pass(Duration::from_secs(1));
         ensemble.away.clone().into_iter().for_each(|id| ensemble.cut(id, false));
@@ -60,7 +60,7 @@ fn leader_after_leader_adds_a_bounded_time_to_a_lease() {
         (CONFIRMED, 8, lose_leader, 54),
     ];
     for (lease, period, change, most) in cases {
-        let seconds = life(&mut granted(lease, 30), period, change);
+        let seconds = lease_lifetime(&mut granted(lease, 30), period, change);
         assert!((30..=most).contains(&seconds), "lease {lease}, a change each {period} s: {seconds} s");
     }
 }
@@ -81,7 +81,7 @@ fn a_holder_has_time_to_find_the_new_leader_and_its_renewal_counts_in_full() {
             ensemble.step(through, Event::Renew { tag: RequestTag(901), lease: LeaseId(lease) });
         }
         lose_leader(&mut ensemble);
-        assert!(life(&mut ensemble, 7, lose_leader) > 30, "lease {lease}");
+        assert!(lease_lifetime(&mut ensemble, 7, lose_leader) > 30, "lease {lease}");
     }
 }
 

@@ -136,8 +136,8 @@ fn a_new_leader_holds_no_state_for_each_of_many_small_entries() {
     (0..3).for_each(|_| write(&mut ensemble));
     ensemble.restart();
     ensemble.pass(Duration::from_secs(1));
-    let told = ensemble.told(ensemble.leader(), DiaryKind::Readiness);
-    assert!(told.iter().any(|line| line.contains("applying log entries 1 to")), "{told:?}");
+    let diary_lines = ensemble.diary_lines(ensemble.leader(), DiaryKind::Readiness);
+    assert!(diary_lines.iter().any(|line| line.contains("applying log entries 1 to")), "{diary_lines:?}");
 }
 
 #[test]
@@ -147,8 +147,8 @@ fn a_member_stops_if_it_cannot_read_an_entry_to_apply() {
     ensemble.restart();
     log(&mut ensemble, NodeId(1)).stalled = Some(Vec::new());
     ensemble.pass(Duration::from_secs(3));
-    let why = fail_stalled_read(&mut ensemble, NodeId(1));
-    assert!(why.contains("cannot read log entry 1: bad sector"), "{why}");
+    let reason = fail_stalled_read(&mut ensemble, NodeId(1));
+    assert!(reason.contains("cannot read log entry 1: bad sector"), "{reason}");
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_log_is_unreada
     ensemble.step(victim, Event::Decayed);
     ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
     let healed = ensemble.seat(victim).member.machine.state();
     assert_eq!(healed.recompute_hash(), hash(&ensemble, ensemble.leader()));
 }
@@ -270,7 +270,7 @@ fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_i
     // The test withholds the result, as if the snapshot took long to write.
     let now = ensemble.now;
     let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
-    member.storage.snapshots.order_now();
+    member.storage.snapshots.request_now();
     let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     write(&mut ensemble);
     assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
@@ -293,7 +293,7 @@ fn the_only_voter_stops_if_its_memory_fails_and_its_disk_gives_nothing_back() {
     write(&mut ensemble);
     let now = ensemble.now;
     let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
-    member.storage.snapshots.order_now();
+    member.storage.snapshots.request_now();
     (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     member.step(now, Event::Decayed);
     assert_eq!(member.drain(now).fatal, None, "the member waits for its disk");
@@ -311,6 +311,6 @@ fn the_only_voter_stops_if_its_memory_fails_and_its_log_is_unreadable() {
     let meta = log(&mut ensemble, alone).written.base.clone();
     ensemble.step(alone, Event::Decayed);
     ensemble.step(alone, Event::SnapshotReceived { meta, state: Box::new(State::new(&SPECS)) });
-    let why = fail_stalled_read(&mut ensemble, alone);
-    assert!(why.contains("restart this member"), "{why}");
+    let reason = fail_stalled_read(&mut ensemble, alone);
+    assert!(reason.contains("restart this member"), "{reason}");
 }

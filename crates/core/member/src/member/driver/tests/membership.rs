@@ -41,7 +41,7 @@ fn a_leader_that_is_removed_answers_before_it_goes() {
         let answer = remove(&mut ensemble, through, leader);
         assert_eq!(answer, Ok(Answer::Changed { member: leader }), "asked at the leader: {through_the_leader}");
         ensemble.settle();
-        assert_eq!(ensemble.told(leader, DiaryKind::Membership).last(), Some(&"was removed from the ensemble"));
+        assert_eq!(ensemble.diary_lines(leader, DiaryKind::Membership).last(), Some(&"was removed from the ensemble"));
         ensemble.pass(Duration::from_secs(1));
         assert_ne!(ensemble.leader(), leader);
     }
@@ -80,8 +80,8 @@ fn an_uncommitted_removal_is_not_reported_to_the_removed_member() {
     let leader = ensemble.leader();
     let address = ensemble.seat(leader).member.peers().list[0].clone();
     let member = MemberAddress { id: GUEST, name: "m4".into(), peer: "host:4".into(), ..address };
-    for wish in [MembershipChange::Add { member, learner: true }, MembershipChange::Remove { id: GUEST }] {
-        assert_eq!(change(&mut ensemble, leader, wish), Ok(Answer::Changed { member: GUEST }));
+    for requested in [MembershipChange::Add { member, learner: true }, MembershipChange::Remove { id: GUEST }] {
+        assert_eq!(change(&mut ensemble, leader, requested), Ok(Answer::Changed { member: GUEST }));
     }
     ensemble.settle();
     let greeted = |ensemble: &Ensemble| {
@@ -103,7 +103,7 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
-    let wish = |id, priority| MembershipChange::Update {
+    let requested = |id, priority| MembershipChange::Update {
         id,
         name: None,
         peer: Some("host:1".into()),
@@ -111,8 +111,8 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
         priority: Some(priority),
     };
     let mut changes = vec![MembershipChange::Remove { id: follower }];
-    changes.extend((1..=WAITING).map(|number| wish(leader, u8::try_from(number).expect("small"))));
-    changes.push(wish(leader, 200));
+    changes.extend((1..=WAITING).map(|number| requested(leader, u8::try_from(number).expect("small"))));
+    changes.push(requested(leader, 200));
 
     let now = ensemble.now;
     for (tag, change) in (1..).map(RequestTag).zip(changes) {
@@ -162,26 +162,26 @@ fn a_member_takes_back_an_address_that_its_configuration_no_longer_has() {
 #[test]
 fn members_that_wait_to_be_added_found_no_ensemble_of_their_own() {
     let present = NodeId(1);
-    let told = NodeId(2);
-    let untold = NodeId(3);
+    let informed = NodeId(2);
+    let uninformed = NodeId(3);
     let mut ensemble = Ensemble::new(3, Limits::default());
     ensemble.cut(present, true);
-    for id in [told, untold] {
+    for id in [informed, uninformed] {
         ensemble.wipe(id);
     }
     // One member learns of the removal before the two connect. The other never learns of it.
-    ensemble.step(told, Event::Removed { by: present });
-    for (one, other) in [(told, untold), (untold, told)] {
+    ensemble.step(informed, Event::Removed { by: present });
+    for (one, other) in [(informed, uninformed), (uninformed, informed)] {
         ensemble.step(one, Event::Connected(other));
     }
     ensemble.pass(Timing::default().election_max * 10);
-    for id in [told, untold] {
+    for id in [informed, uninformed] {
         assert_eq!(ensemble.seat(id).member.consensus.soft_state().leader, None, "{id} has a leader");
     }
     // The waiting member can still accept a new number.
     let now = ensemble.now;
     let number = NodeId(0x1_0002);
-    let member = &mut ensemble.seats.get_mut(&told).expect("the member exists").member;
+    let member = &mut ensemble.seats.get_mut(&informed).expect("the member exists").member;
     member.step(now, Event::Numbered { number });
     assert_eq!(member.drain(now).numbered, Some(number));
 }
@@ -276,7 +276,9 @@ fn a_preferred_member_that_gives_way_leads_again_only_when_it_is_fit() {
     ensemble.step(preferred, Event::GiveWay { to: other, why: "cannot reach a server".into() });
     ensemble.pass(Duration::from_secs(20));
     assert_eq!(ensemble.leader(), other);
-    assert!(format!("{:?}", ensemble.told(preferred, crate::DiaryKind::Transfer)).contains("cannot reach a server"));
+    assert!(
+        format!("{:?}", ensemble.diary_lines(preferred, crate::DiaryKind::Transfer)).contains("cannot reach a server")
+    );
     ensemble.step(preferred, Event::Unfit(false));
     ensemble.pass(Duration::from_secs(20));
     assert_eq!(ensemble.leader(), preferred);

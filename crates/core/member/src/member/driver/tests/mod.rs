@@ -573,7 +573,7 @@ impl Ensemble {
     }
 
     /// The texts of a member's diary entries of this kind.
-    fn told(&self, id: NodeId, kind: DiaryKind) -> Vec<&str> {
+    fn diary_lines(&self, id: NodeId, kind: DiaryKind) -> Vec<&str> {
         let entries = self.seat(id).diary.iter().filter(|entry| entry.kind == kind);
         entries.map(|entry| entry.text.as_str()).collect()
     }

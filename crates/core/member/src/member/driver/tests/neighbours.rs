@@ -331,8 +331,8 @@ fn a_panic_fails_its_request_and_nothing_else() {
         assert_eq!(answers, [done(), Err(Failure::NotApplied(Reason::Panicked)), done()]);
     }
     assert_eq!((rows_of_all(&mut ensemble), ensemble.leader(), work(&ensemble).panics), (ROWS + 2, leader, 2));
-    let told = ensemble.told(leader, DiaryKind::Protocol);
-    assert_eq!(told[0], "rolled back a decision of shelf (panic 1): the protocol has a bug");
+    let diary_lines = ensemble.diary_lines(leader, DiaryKind::Protocol);
+    assert_eq!(diary_lines[0], "rolled back a decision of shelf (panic 1): the protocol has a bug");
     assert_eq!(ensemble.seat(leader).member.machine.state().len(ANNEX_TABLE), 1);
 }
 

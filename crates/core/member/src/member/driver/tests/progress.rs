@@ -15,7 +15,7 @@ const PUT: Ask<'static> = Ask::Put(b"key", 8);
 /// Starts members that know each other's release. The first returned ID is the leader's.
 fn start<const N: usize>() -> (Ensemble, [NodeId; N]) {
     let mut ensemble = Ensemble::new(N as u64, Limits::default());
-    ensemble.tell_releases();
+    ensemble.announce_releases();
     ensemble.pass(SECOND);
     let mut ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
     ids.sort_by_key(|id| *id != ensemble.leader());
@@ -23,7 +23,7 @@ fn start<const N: usize>() -> (Ensemble, [NodeId; N]) {
 }
 
 impl Ensemble {
-    fn tell_releases(&mut self) {
+    fn announce_releases(&mut self) {
         let ids: Vec<NodeId> = self.seats.keys().copied().collect();
         for &id in &ids {
             for &peer in ids.iter().filter(|peer| **peer != id) {
@@ -60,7 +60,7 @@ fn a_leader_whose_entries_reach_no_quorum_lets_another_member_win() {
     ensemble.pass(3 * SECOND);
     assert_ne!(ensemble.leader(), leader);
     ensemble.done(one, &PUT);
-    assert!(ensemble.told(leader, DiaryKind::StepDown)[0].ends_with("its entries reach no quorum"));
+    assert!(ensemble.diary_lines(leader, DiaryKind::StepDown)[0].ends_with("its entries reach no quorum"));
     assert_eq!(ensemble.found_by(leader), [one, other].map(|id| (id, FindingKind::GetsNoEntries)));
 }
 
@@ -72,7 +72,7 @@ fn a_leader_waits_longer_if_an_election_needs_a_silent_voter() {
     ensemble.ask(leader, &PUT);
     for step_downs in [0, 1] {
         ensemble.pass(8 * SECOND);
-        assert_eq!(ensemble.told(leader, DiaryKind::StepDown).len(), step_downs);
+        assert_eq!(ensemble.diary_lines(leader, DiaryKind::StepDown).len(), step_downs);
     }
 }
 
@@ -85,7 +85,7 @@ fn a_leader_stays_while_a_long_entry_arrives() {
         ensemble.step(one, Event::Receiving(leader));
         ensemble.pass(SECOND / 2);
     }
-    assert_eq!(ensemble.told(leader, DiaryKind::StepDown), [""; 0]);
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::StepDown), [""; 0]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn slow_disks_on_all_members_cause_no_election_and_prevent_none() {
     let term = ensemble.shown(leader).term;
     ensemble.sync_slowly(3 * SECOND);
     assert_eq!((ensemble.shown(leader).term, ensemble.found_by(leader)), (term, vec![]));
-    assert_eq!(ensemble.told(leader, DiaryKind::Transfer), [""; 0]);
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::Transfer), [""; 0]);
     ensemble.away.push(leader);
     ensemble.sync_slowly(3 * SECOND);
     assert!(ensemble.shown(one).can_commit && ensemble.shown(one).term <= term + 2, "{:?}", ensemble.shown(one));
@@ -136,7 +136,7 @@ fn a_follower_without_entries_shows_no_leader_until_it_has_caught_up() {
         // A new connection is no progress.
         ensemble.cut(follower, true);
         ensemble.cut(follower, false);
-        ensemble.tell_releases();
+        ensemble.announce_releases();
         ensemble.pass(SECOND);
     }
     assert_eq!(ensemble.found_by(leader), [(follower, FindingKind::GetsNoEntries), (follower, FindingKind::Behind)]);
@@ -228,7 +228,7 @@ fn frequent_elections_are_named_until_they_end() {
         let leader = ensemble.leader();
         for is_away in [true, false] {
             ensemble.cut(leader, is_away);
-            ensemble.tell_releases();
+            ensemble.announce_releases();
             ensemble.pass(SECOND);
         }
     }

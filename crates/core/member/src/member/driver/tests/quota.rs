@@ -25,9 +25,9 @@ fn growth_is_refused_and_everything_else_goes_on_and_writes_resume_by_themselves
     let leader = ensemble.leader();
     let through = ensemble.follower();
     ensemble.done(through, &Ask::Put(b"a", 1_500));
-    assert!(ensemble.told(leader, DiaryKind::Quota).is_empty());
+    assert!(ensemble.diary_lines(leader, DiaryKind::Quota).is_empty());
     ensemble.done(through, &Ask::Put(b"b", 1_500));
-    assert_eq!(ensemble.told(leader, DiaryKind::Quota).len(), 1, "the soft limit is noted once");
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::Quota).len(), 1, "the soft limit is noted once");
     let (bytes, limit) = refusal(ensemble.ask(through, &Ask::Put(b"c", 1_500)));
     assert!(bytes > limit && limit == 4_000);
     // The stream continues, and can use the rest of the quota.
@@ -72,7 +72,7 @@ fn leases_count_until_they_end() {
     let mut ensemble = Ensemble::new(1, limits());
     let own = ensemble.leader();
     let granted =
-        (1..).take_while(|&lease| ensemble.ask(own, &Ask::Grant(lease, 1_000)).is_some_and(|told| told.is_ok()));
+        (1..).take_while(|&lease| ensemble.ask(own, &Ask::Grant(lease, 1_000)).is_some_and(|result| result.is_ok()));
     let granted = granted.count() as u64;
     let bytes = ensemble.seat(own).member.machine.state().bytes();
     assert!(granted > 10 && bytes / granted >= 100 && bytes <= 4_000, "{granted} leases, {bytes} bytes");
@@ -123,8 +123,12 @@ fn a_small_protocol_writes_up_to_its_reserve_when_another_has_filled_the_quota()
         ensemble.done(through, &Ask::Put(b"a", 3_980));
     }
     refusal(put_in_annex(&mut ensemble, through, 100));
-    let told = ensemble.told(through, DiaryKind::Quota);
-    assert_eq!(told.iter().filter(|line| line.starts_with("write of annex refused")).count(), 1, "{told:?}");
+    let diary_lines = ensemble.diary_lines(through, DiaryKind::Quota);
+    assert_eq!(
+        diary_lines.iter().filter(|line| line.starts_with("write of annex refused")).count(),
+        1,
+        "{diary_lines:?}"
+    );
 }
 
 #[test]

@@ -56,11 +56,11 @@ fn a_damaged_segment_is_compacted_after_a_fresh_snapshot() {
     ensemble.pass(TURN);
     let status = ensemble.seat(victim).status.as_ref().expect("a status exists");
     assert_eq!((status.scrub.found, status.scrub.damaged.len()), (1, 1));
-    assert_eq!(ensemble.told(victim, DiaryKind::Damage).len(), 1);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Damage).len(), 1);
     ensemble.step(victim, Event::CorruptionGone { file: "segment 3".into() });
     let status = ensemble.seat(victim).status.as_ref().expect("a status exists");
     assert_eq!((status.scrub.healed, status.scrub.damaged.len()), (1, 0));
-    assert!(ensemble.told(victim, DiaryKind::Repaired)[0].contains("at offset 4096"));
+    assert!(ensemble.diary_lines(victim, DiaryKind::Repaired)[0].contains("at offset 4096"));
     ensemble.done(leader, &Ask::Put(b"after", 1));
 }
 
@@ -76,7 +76,7 @@ fn a_damaged_snapshot_is_replaced_and_permits_no_compaction() {
     let (anew, _) = ensemble.seat(leader).snapshot.as_ref().expect("another snapshot is written soon");
     assert!(anew.last >= meta.last);
     assert_eq!(base(&ensemble, leader), before, "the log reaches back to the last intact snapshot");
-    assert!(ensemble.told(leader, DiaryKind::Damage)[0].contains("at byte 77"));
+    assert!(ensemble.diary_lines(leader, DiaryKind::Damage)[0].contains("at byte 77"));
 }
 
 #[test]
@@ -88,8 +88,8 @@ fn the_replacement_of_a_damaged_snapshot_is_retried_until_it_is_written() {
     ensemble.step(leader, Event::CorruptionFound(Corruption::Snapshot { file, what: "snapshot: rotten".into() }));
     ensemble.pass(TURN);
     let failed = |ensemble: &Ensemble| {
-        let told = ensemble.told(leader, DiaryKind::Snapshot);
-        told.iter().filter(|line| line.starts_with("cannot write")).count()
+        let diary_lines = ensemble.diary_lines(leader, DiaryKind::Snapshot);
+        diary_lines.iter().filter(|line| line.starts_with("cannot write")).count()
     };
     assert_eq!(failed(&ensemble), 1);
     ensemble.pass(AGAIN);

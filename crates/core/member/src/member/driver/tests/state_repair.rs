@@ -30,7 +30,7 @@ fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     // The next digest reveals the damage, and the follower stops serving.
     ensemble.done(leader, &Ask::Put(b"next", 10));
     let mut waited = Duration::ZERO;
-    while ensemble.told(victim, DiaryKind::Divergence).is_empty() {
+    while ensemble.diary_lines(victim, DiaryKind::Divergence).is_empty() {
         ensemble.pass(Duration::from_millis(10));
         waited += Duration::from_millis(10);
         assert!(waited < Duration::from_secs(1), "a difference is noticed within a second");
@@ -38,8 +38,8 @@ fn check(limits: Limits, before: impl FnOnce(&mut Ensemble)) {
     ensemble.done(leader, &Ask::Put(b"meanwhile", 10));
     ensemble.pass(Duration::from_secs(12));
 
-    assert_eq!(ensemble.told(victim, DiaryKind::Divergence).len(), 1);
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Divergence).len(), 1);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
     assert_ne!(hash(&ensemble, victim), wrong);
     assert_eq!(ensemble.seat(victim).member.machine.state().recompute_hash(), hash(&ensemble, victim));
@@ -110,7 +110,7 @@ fn a_member_under_repair_serves_no_client_and_does_not_campaign() {
     assert_eq!(seat.published.as_ref().map(|published| published.index), published, "nothing wrong is published");
     let status = seat.status.as_ref().expect("a status exists");
     assert!(status.diverged && !status.can_read && !status.can_commit);
-    assert!(ensemble.told(victim, DiaryKind::Campaign).is_empty());
+    assert!(ensemble.diary_lines(victim, DiaryKind::Campaign).is_empty());
 }
 
 #[test]
@@ -127,11 +127,11 @@ fn a_member_under_repair_that_is_made_leader_transfers_the_leadership() {
     ensemble.seats.get_mut(&victim).expect("the member exists").member.diverged(now, divergence);
     ensemble.step(leader, Event::Lead { tag: RequestTag(1 << 32), to: Some(victim) });
     ensemble.pass(Duration::from_secs(8));
-    assert!(!ensemble.told(victim, DiaryKind::Campaign).is_empty(), "the member was made leader");
+    assert!(!ensemble.diary_lines(victim, DiaryKind::Campaign).is_empty(), "the member was made leader");
     let after = ensemble.leader();
     ensemble.done(after, &Ask::Put(b"after", 10));
     ensemble.pass(Duration::from_millis(200));
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1);
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
 }
 
@@ -156,10 +156,13 @@ fn two_members_under_repair_do_not_pass_the_leadership_back_and_forth() {
     ensemble.step(leader, Event::Lead { tag: RequestTag(1 << 32), to: Some(victims[0]) });
     ensemble.pass(Duration::from_secs(8));
     let after = ensemble.leader();
-    assert!(!victims.contains(&after) || ensemble.told(after, DiaryKind::Repaired).len() == 1, "{after} cannot lead");
+    assert!(
+        !victims.contains(&after) || ensemble.diary_lines(after, DiaryKind::Repaired).len() == 1,
+        "{after} cannot lead"
+    );
     ensemble.done(after, &Ask::Put(b"after", 10));
     for victim in victims {
-        assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{victim}");
+        assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{victim}");
     }
 }
 
@@ -183,7 +186,7 @@ fn a_member_under_repair_leads_briefly_if_only_it_has_the_whole_log() {
     ensemble.pass(Duration::from_secs(20));
     ensemble.done(late, &Ask::Put(b"after", 10));
     ensemble.pass(Duration::from_millis(200));
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1);
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, late));
     assert!(ensemble.seat(late).member.machine.state().get(TABLE, b"missed by one").is_some());
 }
@@ -199,11 +202,11 @@ fn a_diverged_leader_steps_down_and_is_repaired() {
 
     // No write follows. The idle leader repeats its digest, and both followers have another hash.
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.told(victim, DiaryKind::Divergence).len(), 1, "detection takes under a second");
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Divergence).len(), 1, "detection takes under a second");
     ensemble.pass(Duration::from_secs(12));
     let leader = ensemble.leader();
     assert_ne!(leader, victim);
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
     ensemble.done(victim, &Ask::Put(b"after", 10));
     ensemble.pass(Duration::from_secs(1));
     for id in (1..=3).map(NodeId) {
@@ -212,7 +215,7 @@ fn a_diverged_leader_steps_down_and_is_repaired() {
         let status = ensemble.seat(id).status.as_ref().expect("a status exists");
         assert!(!status.diverged && status.can_read);
         assert_eq!(status.counters.healed, u64::from(id == victim), "only the diverged member is repaired");
-        assert_eq!(ensemble.told(id, DiaryKind::Divergence).len(), usize::from(id == victim));
+        assert_eq!(ensemble.diary_lines(id, DiaryKind::Divergence).len(), usize::from(id == victim));
     }
 }
 
@@ -247,16 +250,16 @@ fn no_member_copies_a_state_that_only_the_leader_has() {
     // Neither hash has a majority, so the follower stops serving but keeps its state.
     ensemble.pass(Duration::from_secs(3));
     assert_eq!(hash(&ensemble, witness), sound);
-    assert_eq!(ensemble.told(witness, DiaryKind::Divergence).len(), 1);
+    assert_eq!(ensemble.diary_lines(witness, DiaryKind::Divergence).len(), 1);
     let status = ensemble.seat(witness).status.as_ref().expect("a status exists");
     assert!(status.diverged && !status.can_read && status.counters.healed == 0);
-    assert!(ensemble.told(leader, DiaryKind::Divergence).is_empty());
+    assert!(ensemble.diary_lines(leader, DiaryKind::Divergence).is_empty());
 
     // The third member's hash decides the dispute.
     ensemble.cut(third, false);
     ensemble.pass(Duration::from_secs(15));
-    assert_eq!(ensemble.told(leader, DiaryKind::Divergence).len(), 1);
-    assert_eq!(ensemble.told(leader, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(leader).diary);
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::Divergence).len(), 1);
+    assert_eq!(ensemble.diary_lines(leader, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(leader).diary);
     for id in (1..=3).map(NodeId) {
         assert_eq!(hash(&ensemble, id), sound);
         let status = ensemble.seat(id).status.as_ref().expect("a status exists");
@@ -273,7 +276,7 @@ fn of_two_the_leader_is_right() {
     ensemble.done(leader, &Ask::Put(b"key", 10));
     damage(&mut ensemble, victim, b"key");
     ensemble.pass(Duration::from_secs(12));
-    assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1);
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1);
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
     assert_eq!(ensemble.leader(), leader);
 }
@@ -300,7 +303,7 @@ fn a_memory_error_is_repaired_from_the_local_disk_even_without_peers() {
         assert!(ensemble.seat(victim).status.as_ref().expect("a status exists").diverged);
         ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
         ensemble.pass(Duration::from_secs(1));
-        assert_eq!(ensemble.told(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
+        assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
         let leader = ensemble.leader();
         ensemble.done(leader, &Ask::Put(b"after", 10));
         ensemble.pass(Duration::from_millis(200));

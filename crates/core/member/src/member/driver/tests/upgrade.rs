@@ -98,8 +98,8 @@ fn an_upgrade_is_finished_once_no_member_is_older() {
     let mut ensemble = mixed();
     for through in [ensemble.leader(), ensemble.follower()] {
         let refused = finish(&mut ensemble, through);
-        let Ok(Answer::Refused(why)) = &refused else { panic!("{refused:?}") };
-        assert!(why.to_string().contains("Upgrade all members first"), "{why}");
+        let Ok(Answer::Refused(reason)) = &refused else { panic!("{refused:?}") };
+        assert!(reason.to_string().contains("Upgrade all members first"), "{reason}");
     }
     introduce(&mut ensemble, None);
     let follower = ensemble.follower();

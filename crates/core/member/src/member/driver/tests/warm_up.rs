@@ -32,7 +32,7 @@ pub(super) fn turn(ensemble: &mut Ensemble) {
 }
 
 fn elected(ensemble: &Ensemble) -> Vec<NodeId> {
-    let led = |id: NodeId| ensemble.told(id, DiaryKind::Leader).into_iter().map(move |_| id);
+    let led = |id: NodeId| ensemble.diary_lines(id, DiaryKind::Leader).into_iter().map(move |_| id);
     ensemble.seats.keys().flat_map(|&id| led(id)).collect()
 }
 
@@ -54,8 +54,8 @@ fn a_leader_with_a_long_log_to_apply_sends_heartbeats_and_stays_elected() {
     }
     assert!(turns > 80, "{turns} turns do not exceed the election timeout");
     let leader = ensemble.leader();
-    let told = ensemble.told(leader, DiaryKind::Readiness);
-    assert!(told[told.len() - 2].contains("applying log entries 1 to 30"), "{told:?}");
+    let diary_lines = ensemble.diary_lines(leader, DiaryKind::Readiness);
+    assert!(diary_lines[diary_lines.len() - 2].contains("applying log entries 1 to 30"), "{diary_lines:?}");
     ensemble.done(leader, &Ask::Put(b"after", 10));
     assert_eq!(ensemble.seat(leader).member.machine.state().len(TABLE), 101);
 }

@@ -18,12 +18,12 @@ fn decide() -> LeaderRequest {
 
 /// Posts a request, and delivers the leader's `outcome`, if any. Returns the answers at the timeout, before which the
 /// entry is not applied.
-fn check(question: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
+fn check(leader_request: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
-    forwarder.post(0, RequestTag(7), StreamId(3), question, false);
+    forwarder.post(0, RequestTag(7), StreamId(3), leader_request, false);
     forwarder.send(true);
     if let Some(outcome) = outcome {
-        forwarder.told(1, outcome, 8);
+        forwarder.handle_response(1, outcome, 8);
     }
     forwarder.expire(TIMEOUT - 1);
     assert_eq!(forwarder.take_answers(), [], "nothing fails before its time");
@@ -83,9 +83,9 @@ fn in_doubt() -> (Forwarder, u64) {
 #[test]
 fn requests_that_a_former_leader_declines_are_retried_in_order() {
     let (mut forwarder, probe) = in_doubt();
-    forwarder.told(1, LeaderResponse::Declined(Decline::NotLeader), 0);
+    forwarder.handle_response(1, LeaderResponse::Declined(Decline::NotLeader), 0);
     assert_eq!(forwarder.send(true), []);
-    forwarder.told(2, LeaderResponse::Declined(Decline::NotLeader), 0);
+    forwarder.handle_response(2, LeaderResponse::Declined(Decline::NotLeader), 0);
     let numbers: Vec<u64> = forwarder.send(true).into_iter().map(|(number, ..)| number).collect();
     assert_eq!((numbers.len(), &numbers[..2]), (3, &[1, 2][..]));
     assert!(numbers.is_sorted());
@@ -107,9 +107,9 @@ fn a_request_in_doubt_without_a_response_is_unknown_and_never_retried() {
     assert!(!forwarder.has_unsent());
 
     let (mut forwarder, _) = in_doubt();
-    forwarder.parted(NodeId(2));
+    forwarder.peer_disconnected(NodeId(2));
     assert_eq!(forwarder.take_answers(), []);
-    forwarder.parted(NodeId(1));
+    forwarder.peer_disconnected(NodeId(1));
     unknown(forwarder.take_answers());
 
     let (mut forwarder, _) = in_doubt();
@@ -122,11 +122,12 @@ fn no_request_overtakes_a_lost_one_in_a_stream_that_is_already_broken() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, 1);
     let stream = StreamId(3);
     for tag in [7, 8] {
-        let question = LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
-        forwarder.post(0, RequestTag(tag), stream, question, false);
+        let leader_request =
+            LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
+        forwarder.post(0, RequestTag(tag), stream, leader_request, false);
     }
     assert_eq!(forwarder.send(true).len(), 1, "the second request waits for the window");
-    forwarder.break_off(stream);
+    forwarder.mark_stream_broken(stream);
     forwarder.leader_lost();
     assert!(forwarder.send(true).is_empty());
     let lost = (RequestTag(7), Err(Failure::Unknown(Reason::LeaderLost)));

@@ -5,13 +5,13 @@ use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, T
 use super::{DiaryWriter, is_of_elections, role_of};
 use crate::DiaryKind;
 use crate::diary::{DiaryCause, Facts};
-use crate::member::common::diary::text::{election_kind, place, tally_end, transfer};
+use crate::member::common::diary::text::{describe_log_id, election_kind, tally_end, transfer};
 
 impl DiaryWriter {
     /// Records an event of Raft.
-    pub(in crate::member) fn tell(&mut self, event: &RaftEvent) {
+    pub(in crate::member) fn record_raft_event(&mut self, event: &RaftEvent) {
         match event {
-            RaftEvent::RoleChanged(soft_state) => self.stands(soft_state),
+            RaftEvent::RoleChanged(soft_state) => self.role_changed(soft_state),
             RaftEvent::Granted { kind, to, term } => {
                 let text = format!("grants {} its {} for term {}", self.name(*to), election_kind(*kind), term.0);
                 self.of_peer(DiaryKind::Vote, *to, text);
@@ -20,12 +20,12 @@ impl DiaryWriter {
             RaftEvent::Tallied { kind, term, end, granted, refused, silent } => {
                 let facts = self.votes(granted, refused, silent);
                 let text =
-                    format!("{}; {}", tally_end(*end, *kind, term.0), self.votes_in_words(granted, refused, silent));
+                    format!("{}; {}", tally_end(*end, *kind, term.0), self.describe_votes(granted, refused, silent));
                 self.tally = Some(facts.clone());
                 self.write(kind_of_tally(*end, *kind), text, facts);
             }
             RaftEvent::LostLeader(leader) => {
-                self.lost_untold.remove(leader);
+                self.unreported_losses.remove(leader);
                 self.connection_lost(*leader, format!("lost the connection to the leader {}", self.name(*leader)));
             }
             RaftEvent::TransferStarted { to, why } => {
@@ -66,14 +66,14 @@ impl DiaryWriter {
                 self.of_peer(DiaryKind::Snapshot, *by, text);
             }
             RaftEvent::SnapshotInstalled(last) => {
-                self.note(DiaryKind::Snapshot, format!("installed a snapshot of {}", place(*last)));
+                self.note(DiaryKind::Snapshot, format!("installed a snapshot of {}", describe_log_id(*last)));
             }
             RaftEvent::InvalidMessage { from } => {
                 let text = format!("ignored an invalid message of {}", self.name(*from));
                 self.of_peer(DiaryKind::Unsound, *from, text);
             }
             RaftEvent::Repaired(lost) => {
-                let text = format!("recovered the lost entries up to {}", place(*lost));
+                let text = format!("recovered the lost entries up to {}", describe_log_id(*lost));
                 self.note(DiaryKind::Repaired, text);
             }
         }
@@ -85,7 +85,7 @@ impl DiaryWriter {
     }
 
     /// Records a change of role, term or leader.
-    fn stands(&mut self, soft_state: &SoftState) {
+    fn role_changed(&mut self, soft_state: &SoftState) {
         let campaigns = matches!(soft_state.role, raft::Role::PreCandidate | raft::Role::Candidate);
         if campaigns {
             self.campaign.get_or_insert(self.now.nanoseconds);
@@ -103,10 +103,11 @@ impl DiaryWriter {
         }
         self.leader = soft_state.leader;
         self.remember(soft_state, because.clone());
-        let (kind, text) = self.standing_in_words(soft_state, led, &because);
+        let (kind, text) = self.describe_role(soft_state, led, &because);
         // The entry about the failed vote already covers this change, in more detail.
-        let told = matches!(soft_state.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
-        if !told {
+        let is_reported =
+            matches!(soft_state.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
+        if !is_reported {
             self.write(kind, text, facts);
         }
         if !campaigns {
@@ -115,14 +116,14 @@ impl DiaryWriter {
         }
     }
 
-    fn standing_in_words(&self, soft_state: &SoftState, led: bool, because: &str) -> (DiaryKind, String) {
+    fn describe_role(&self, soft_state: &SoftState, led: bool, because: &str) -> (DiaryKind, String) {
         let term = soft_state.term.0;
         let role = role_of(soft_state.role).name();
         match (soft_state.role, soft_state.leader) {
             _ if soft_state.cause == Cause::Started => {
                 let log = match self.log_end.index {
                     Index::ZERO => "its log is empty".to_owned(),
-                    _ => format!("its log ends with {}", place(self.log_end)),
+                    _ => format!("its log ends with {}", describe_log_id(self.log_end)),
                 };
                 let text = format!("started as a {role} in term {term}; {log}");
                 (DiaryKind::Started, text)
@@ -146,19 +147,19 @@ impl DiaryWriter {
         }
     }
 
-    fn refused(&mut self, kind: ElectionKind, to: NodeId, term: u64, why: VoteRefusal) {
-        let silent_milliseconds = match why {
+    fn refused(&mut self, kind: ElectionKind, to: NodeId, term: u64, reason: VoteRefusal) {
+        let silent_milliseconds = match reason {
             VoteRefusal::LeaderAlive(Some(leader)) => self.silence_of(leader),
             _ => None,
         };
-        let why = self.names.vote_refusal(why);
-        let text = format!("refuses {} its {} for term {term}: {why}", self.name(to), election_kind(kind));
-        let facts = Facts { peer: Some(self.name(to)), because: Some(why), silent_milliseconds, ..Facts::default() };
+        let reason = self.names.vote_refusal(reason);
+        let text = format!("refuses {} its {} for term {term}: {reason}", self.name(to), election_kind(kind));
+        let facts = Facts { peer: Some(self.name(to)), because: Some(reason), silent_milliseconds, ..Facts::default() };
         self.write(DiaryKind::Refusal, text, facts);
     }
 
     fn votes(&self, granted: &[NodeId], refused: &[(NodeId, VoteRefusal)], silent: &[NodeId]) -> Facts {
-        let no = refused.iter().map(|&(id, why)| (self.name(id), self.names.vote_refusal(why)));
+        let no = refused.iter().map(|&(id, reason)| (self.name(id), self.names.vote_refusal(reason)));
         Facts {
             yes: self.names.all_of(granted),
             no: no.collect(),
@@ -167,15 +168,15 @@ impl DiaryWriter {
         }
     }
 
-    fn votes_in_words(&self, granted: &[NodeId], refused: &[(NodeId, VoteRefusal)], silent: &[NodeId]) -> String {
-        let mut words = format!("votes: {}", self.names.listed(granted));
-        for &(id, why) in refused {
-            words += &format!("; refused: {} ({})", self.name(id), self.names.vote_refusal(why));
+    fn describe_votes(&self, granted: &[NodeId], refused: &[(NodeId, VoteRefusal)], silent: &[NodeId]) -> String {
+        let mut description = format!("votes: {}", self.names.listed(granted));
+        for &(id, reason) in refused {
+            description += &format!("; refused: {} ({})", self.name(id), self.names.vote_refusal(reason));
         }
         if !silent.is_empty() {
-            words += &format!("; no answer: {}", self.names.listed(silent));
+            description += &format!("; no answer: {}", self.names.listed(silent));
         }
-        words
+        description
     }
 }
 
@@ -201,8 +202,8 @@ fn typed_cause(cause: &Cause) -> DiaryCause {
     }
 }
 
-fn transfer_cause(why: TransferCause) -> DiaryCause {
-    match why {
+fn transfer_cause(reason: TransferCause) -> DiaryCause {
+    match reason {
         TransferCause::Asked => DiaryCause::TransferRequested,
         TransferCause::DiskStalled => DiaryCause::SlowDisk,
         TransferCause::Preferred => DiaryCause::HigherPriority,

@@ -34,13 +34,13 @@ fn diary() -> DiaryWriter {
     diary
 }
 
-fn stands(role: raft::Role, leader: Option<NodeId>, cause: Cause) -> RaftEvent {
+fn role_changed(role: raft::Role, leader: Option<NodeId>, cause: Cause) -> RaftEvent {
     RaftEvent::RoleChanged(SoftState { role, term: Term(5), leader, cause })
 }
 
 fn written(event: &RaftEvent) -> DiaryEntry {
     let mut diary = diary();
-    diary.tell(event);
+    diary.record_raft_event(event);
     let mut entries = diary.take();
     assert_eq!(entries.len(), 1, "{event:?}");
     entries.remove(0)
@@ -93,12 +93,12 @@ fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
     };
     vec![
         (
-            stands(raft::Role::Follower, None, Cause::Started),
+            role_changed(raft::Role::Follower, None, Cause::Started),
             Kind::Started,
             "started as a follower in term 5; its log ends with entry 9 of term 3",
         ),
         (
-            stands(raft::Role::Follower, Some(M2), Cause::HandedOver { to: M2, why: TransferCause::Asked }),
+            role_changed(raft::Role::Follower, Some(M2), Cause::HandedOver { to: M2, why: TransferCause::Asked }),
             Kind::Follower,
             "follows m2 in term 5 after a leadership transfer: requested",
         ),
@@ -238,16 +238,16 @@ fn every_cause_has_a_text() {
     ];
     let causes: BTreeSet<usize> = samples.iter().map(|(cause, _)| number_of(cause)).collect();
     assert_eq!(causes, (0..CAUSES).collect(), "a sample of each");
-    for (cause, words) in samples {
-        let entry = written(&stands(raft::Role::Follower, None, cause));
-        assert_eq!(entry.facts.because.as_deref(), Some(words));
+    for (cause, description) in samples {
+        let entry = written(&role_changed(raft::Role::Follower, None, cause));
+        assert_eq!(entry.facts.because.as_deref(), Some(description));
     }
 }
 
 #[test]
 fn a_cause_is_also_written_as_a_type() {
     use crate::DiaryCause as Typed;
-    let facts = |cause| written(&stands(raft::Role::Follower, None, cause)).facts;
+    let facts = |cause| written(&role_changed(raft::Role::Follower, None, cause)).facts;
     let lost = Cause::Elected { trigger: Trigger::ConnectionLost { leader: M2 }, votes: 2, voters: 3 };
     assert_eq!(facts(lost).cause, Some(Typed::ConnectionLost));
     let alone = facts(Cause::LostMajority { heard: 1, voters: 3 });
@@ -262,11 +262,11 @@ fn every_refusal_has_a_text_that_uses_member_names() {
     let votes = [
         VoteRefusal::TermPassed(Term(8)),
         VoteRefusal::LeaderAlive(None),
-        VoteRefusal::LogBehind { asker: id(3, 7), own: id(3, 9) },
+        VoteRefusal::LogBehind { candidate: id(3, 7), own: id(3, 9) },
         VoteRefusal::VotedFor(M3),
         VoteRefusal::Repairing(id(3, 9)),
     ];
-    let mut texts: Vec<String> = votes.map(|why| names.vote_refusal(why)).into();
+    let mut texts: Vec<String> = votes.map(|reason| names.vote_refusal(reason)).into();
     assert_eq!(texts[2], "its log ends with entry 9 of term 3, the candidate's with entry 7 of term 3");
     let invalid = [
         InvalidMembership::NoVoters,
@@ -290,7 +290,7 @@ fn every_refusal_has_a_text_that_uses_member_names() {
         RaftRefusal::NoSuccessor(None),
         RaftRefusal::TransferTimedOut { to: M2 },
     ];
-    texts.extend(requests.into_iter().chain(invalid.map(RaftRefusal::Invalid)).map(|why| names.refusal(why)));
+    texts.extend(requests.into_iter().chain(invalid.map(RaftRefusal::Invalid)).map(|reason| names.refusal(reason)));
     texts.extend(samples().iter().map(|(event, ..)| written(event).text));
     for text in texts {
         let numbered =
@@ -310,9 +310,9 @@ fn an_election_entry_has_cause_votes_and_latencies() {
     diary.turn(at(1015), 1015 * MILLISECOND);
     diary.answered(M3, 1);
     let trigger = Trigger::ConnectionLost { leader: M2 };
-    diary.tell(&stands(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
+    diary.record_raft_event(&role_changed(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
     diary.turn(at(1020), 1020 * MILLISECOND);
-    diary.tell(&RaftEvent::Tallied {
+    diary.record_raft_event(&RaftEvent::Tallied {
         kind: ElectionKind::Vote,
         term: Term(5),
         end: TallyEnd::Won,
@@ -320,7 +320,11 @@ fn an_election_entry_has_cause_votes_and_latencies() {
         refused: Vec::new(),
         silent: vec![M2],
     });
-    diary.tell(&stands(raft::Role::Leader, Some(M1), Cause::Elected { trigger, votes: 2, voters: 3 }));
+    diary.record_raft_event(&role_changed(
+        raft::Role::Leader,
+        Some(M1),
+        Cause::Elected { trigger, votes: 2, voters: 3 },
+    ));
     let leader = diary.take().pop().expect("the election has an entry");
     assert_eq!(leader.kind, DiaryKind::Leader);
     assert_eq!(leader.text, "leads term 5: m2's connection was lost 20 ms ago; elected in 5 ms by 2 of 3");
@@ -339,9 +343,9 @@ fn an_election_entry_has_cause_votes_and_latencies() {
 fn stepping_down_and_following_have_different_kinds() {
     let mut diary = diary();
     let elected = Cause::Elected { trigger: Trigger::Alone, votes: 2, voters: 3 };
-    diary.tell(&stands(raft::Role::Leader, Some(M1), elected));
-    diary.tell(&stands(raft::Role::Follower, None, Cause::LostMajority { heard: 1, voters: 3 }));
-    diary.tell(&stands(raft::Role::Follower, Some(M3), Cause::HeardLeader(M3)));
+    diary.record_raft_event(&role_changed(raft::Role::Leader, Some(M1), elected));
+    diary.record_raft_event(&role_changed(raft::Role::Follower, None, Cause::LostMajority { heard: 1, voters: 3 }));
+    diary.record_raft_event(&role_changed(raft::Role::Follower, Some(M3), Cause::HeardLeader(M3)));
     let entries: Vec<(DiaryKind, String)> = diary.take().into_iter().map(|entry| (entry.kind, entry.text)).collect();
     let cause = "lost the quorum: contact to 1 of 3 voters";
     assert_eq!(entries[1], (DiaryKind::StepDown, format!("lost leadership, term 5: {cause}")));
@@ -361,13 +365,13 @@ fn repeated_events_are_sampled() {
     };
     for second in 2..2002 {
         diary.turn(at(second * 1000), second * 1000 * MILLISECOND);
-        diary.tell(&refused);
+        diary.record_raft_event(&refused);
     }
     let times: Vec<Option<u64>> = diary.take().iter().map(|entry| entry.facts.times).collect();
     let powers = (1..11).map(|power| Some(1 << power));
     assert_eq!(times, std::iter::once(None).chain(powers).collect::<Vec<_>>());
     diary.turn(at(2_100_000), 2_100_000 * MILLISECOND);
-    diary.tell(&refused);
+    diary.record_raft_event(&refused);
     assert_eq!(diary.take().len(), 1, "a pause restarts the series");
 }
 
@@ -410,7 +414,7 @@ fn the_longest_sync_is_forgotten_after_a_while() {
 fn a_diary_begins_with_the_start_even_if_peers_were_quicker() {
     let mut diary = DiaryWriter::new(M1, [(M2, "m2".to_owned())].into(), LogId::default(), at(0));
     diary.connected(M2);
-    diary.tell(&stands(raft::Role::Follower, None, Cause::Started));
+    diary.record_raft_event(&role_changed(raft::Role::Follower, None, Cause::Started));
     let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
     assert_eq!(texts, ["started as a follower in term 5; its log is empty", "is connected to m2"]);
 }
