@@ -57,7 +57,8 @@ impl Cutoffs {
             let Some(cutoff) = cutoff.upgrade() else { return false };
             let is_reached = (cutoff.condition)(&view);
             if is_reached {
-                cutoff.last.get_or_init(|| published.load_full());
+                let last = cutoff.last.get_or_init(|| published.load_full());
+                debug_assert!(!(cutoff.condition)(last), "a handle keeps a view from before its cutoff");
                 cutoff.reached.notify_waiters();
             }
             !is_reached

@@ -156,6 +156,7 @@ fn deliver(
         && let Some((revision, change)) = changes.next_ref()
     {
         if revision != due.revision {
+            debug_assert!(revision > due.revision, "watchers get revisions in order");
             unguarded.finish();
             registry.deliver(std::mem::replace(&mut due, Due::of(revision)));
             if *work >= STEP_WORK {

@@ -274,6 +274,7 @@ impl Core {
             if let Some((_, pages @ None)) = &mut self.replaying {
                 *pages = LargePages::for_state(state.bytes());
             }
+            debug_assert!(index >= self.shared.view.load().index, "clients never get an older state");
             let view = Arc::new(View { state, index, term, members });
             before = Some(self.shared.cutoffs.publish(&self.shared.view, view.clone()));
             published = Some(view);
