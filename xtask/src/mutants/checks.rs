@@ -8,11 +8,19 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::process::Command;
 
+use super::patch::Simulation;
+
 /// The variable that puts one known bug in.
 const CHOICE: &str = "CONCLAVE_MUTANT";
 
 /// A check that takes longer has been hung by the bug, which is a way to notice it.
 const TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The number of seeds of `--joins`: four for each scenario.
+const JOIN_SEEDS: &str = "20";
+
+/// The number of seeds of `--neighbours`. Each seed has all kinds of load.
+const NEIGHBOUR_SEEDS: &str = "3";
 
 /// What a check came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,10 +99,19 @@ impl Checks {
         self.judge(&mut command, noticed_by_simulator).await
     }
 
-    /// One family of the cases of recovery, until a case notices something.
-    pub(super) async fn recovery(&self, mutant: Option<&str>, family: &str) -> anyhow::Result<Verdict> {
+    /// The simulation that a patch names, until a seed or a case fails.
+    pub(super) async fn simulation(&self, mutant: Option<&str>, simulation: &Simulation) -> anyhow::Result<Verdict> {
         let (_, simulator) = self.more.as_ref().context("the simulator was not built")?;
-        self.judge(self.command(simulator, mutant).args(["--recovery", family]), noticed_by_recovery).await
+        let mut command = self.command(simulator, mutant);
+        match simulation {
+            Simulation::Joins => self.judge(command.args(["--joins", JOIN_SEEDS]), noticed_by_simulator).await,
+            Simulation::Neighbours => {
+                self.judge(command.args(["--neighbours", NEIGHBOUR_SEEDS]), noticed_by_simulator).await
+            }
+            Simulation::Recovery(family) => {
+                self.judge(command.arg("--recovery").arg(family), noticed_by_recovery).await
+            }
+        }
     }
 
     fn command(&self, program: &Path, mutant: Option<&str>) -> Command {

@@ -8,7 +8,8 @@
 //! | [`checks`] | the programs that may find one |
 //!
 //! The golden scripts must find every bug of the consensus core, and the small world that a patch names must find it too.
-//! The simulator must find every other bug, by its seeds or by the family of recovery that the patch names.
+//! The simulator must find every other bug, and each bug that the invariants in `ARCHITECTURE.md` name. It runs the
+//! ensemble's seeds, or the simulation that the patch names.
 //! Any check that finds something wrong without a bug fails the command.
 
 mod checks;
@@ -21,16 +22,16 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::screen::say;
 use checks::{Checks, Verdict};
-use patch::Mutant;
+use patch::{Mutant, Simulation};
 
-/// The most short runs of the simulator for a bug outside of the core. From 100 on, the simulator also complains about faults
+/// The most short runs of the simulator for a bug that it must find. From 100 on, the simulator also complains about faults
 /// that never struck.
 const SIMULATED: u64 = 99;
 
@@ -65,7 +66,11 @@ struct Row {
 
 /// See the file's head.
 pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCode> {
-    let mutants = Mutant::all(&root.join("xtask/mutants"))?;
+    let mut mutants = Mutant::all(&root.join("xtask/mutants"))?;
+    let page = std::fs::read_to_string(root.join("ARCHITECTURE.md")).context("ARCHITECTURE.md cannot be read")?;
+    for mutant in &mut mutants {
+        mutant.breaks_invariant = page.contains(&format!("(xtask/mutants/{}.patch)", mutant.name));
+    }
     let copy = copy::made(&root, &mutants)?;
     let checks = Arc::new(Checks::build(copy, wishes.scripts).await?);
     let began = Instant::now();
@@ -107,8 +112,8 @@ async fn look_without(checks: &Checks, wishes: &Wishes, mutants: &[Mutant]) -> a
     if simulated > 0 {
         ensure!(sound(checks.simulator(None, simulated).await?), "the simulator fails with no known bug in");
     }
-    for family in mutants.iter().filter_map(|mutant| mutant.recovery.as_ref()).collect::<BTreeSet<_>>() {
-        ensure!(sound(checks.recovery(None, family).await?), "recovery {family} fails with no known bug in");
+    for simulation in mutants.iter().filter_map(|mutant| wishes.simulation(mutant)).collect::<BTreeSet<_>>() {
+        ensure!(sound(checks.simulation(None, simulation).await?), "{simulation:?} fails with no known bug in");
     }
     Ok(())
 }
@@ -129,8 +134,8 @@ async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Resul
         }
     }
     let simulated = wishes.simulated(&mutant);
-    if let Some(family) = &mutant.recovery {
-        simulator = Some(checks.recovery(name, family).await?);
+    if let Some(simulation) = wishes.simulation(&mutant) {
+        simulator = Some(checks.simulation(name, simulation).await?);
     } else if simulated > 0 {
         simulator = Some(checks.simulator(name, simulated).await?);
     }
@@ -140,11 +145,18 @@ async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Resul
 impl Wishes {
     /// The most seeds in which the simulator looks for this bug.
     fn simulated(&self, mutant: &Mutant) -> u64 {
-        match (mutant.is_in_core(), &mutant.recovery) {
-            (true, _) => self.simulator,
-            (false, Some(_)) => 0,
-            (false, None) => SIMULATED,
+        if self.scripts || mutant.simulation.is_some() {
+            0
+        } else if mutant.needs_simulator() {
+            SIMULATED
+        } else {
+            self.simulator
         }
+    }
+
+    /// The simulation that the patch names, unless only the scripts run.
+    fn simulation<'a>(&self, mutant: &'a Mutant) -> Option<&'a Simulation> {
+        mutant.simulation.as_ref().filter(|_| !self.scripts)
     }
 }
 
@@ -152,8 +164,8 @@ impl Row {
     /// What is less than it should be, if anything is.
     fn complaint(&self) -> Option<String> {
         let missed = |verdict: &Option<Verdict>| *verdict == Some(Verdict::Nothing);
-        if !self.mutant.is_in_core() {
-            return missed(&self.simulator).then(|| "the simulator does not find it".to_owned());
+        if self.mutant.needs_simulator() && missed(&self.simulator) {
+            return Some("the simulator does not find it".to_owned());
         }
         if missed(&self.scripts) {
             return Some("no script finds it".to_owned());

@@ -1,5 +1,5 @@
-//! A known bug as a patch file: `xtask/mutants/NAME.patch`. The text before the first file says what the bug is, and which
-//! small world of the model check or which family of `cargo xtask recovery` must find it. The rest is a unified diff, as `git diff -U1` writes it.
+//! A known bug as a patch file: `xtask/mutants/NAME.patch`. The first line describes the bug, and headers name the
+//! checks that must find it (see `docs/testing.md`). The rest is a unified diff, as `git diff -U1` writes it.
 //!
 //! All patches go into one copy of the source, so the changed lines ask `crate::mutated("NAME")` whether their bug is
 //! chosen. Line numbers do not count: the old lines of a hunk must stand in the file exactly once.
@@ -17,9 +17,22 @@ pub(super) struct Mutant {
     pub(super) what: String,
     /// The small world of the model check that must find it, if one must: most worlds have few events.
     pub(super) world: Option<String>,
-    /// The family of cases of recovery that must find it, in place of the simulator's seeds.
-    pub(super) recovery: Option<String>,
+    /// The simulation that must find it, in place of the ensemble's seeds.
+    pub(super) simulation: Option<Simulation>,
+    /// The list of invariants names this bug, so the simulator must find it even in the consensus core.
+    pub(super) breaks_invariant: bool,
+    /// No golden script can reach the changed code.
+    skips_scripts: bool,
     hunks: Vec<Hunk>,
+}
+
+/// A simulation other than the default one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Simulation {
+    Joins,
+    Neighbours,
+    /// One family of recovery cases.
+    Recovery(String),
 }
 
 /// Neighbouring lines of one file, each with its mark: kept (` `), removed (`-`) or added (`+`).
@@ -53,7 +66,8 @@ impl Mutant {
     fn parse(name: String, text: &str) -> anyhow::Result<Self> {
         let mut what = String::new();
         let mut world = None;
-        let mut recovery = None;
+        let mut simulation = None;
+        let mut skips_scripts = false;
         let mut file = None;
         let mut hunks: Vec<Hunk> = Vec::new();
         for line in text.lines() {
@@ -71,7 +85,15 @@ impl Mutant {
             } else if let Some(name) = line.strip_prefix("World: ") {
                 world = Some(name.to_owned());
             } else if let Some(family) = line.strip_prefix("Recovery: ") {
-                recovery = Some(family.to_owned());
+                simulation = Some(Simulation::Recovery(family.to_owned()));
+            } else if let Some(option) = line.strip_prefix("Simulator: ") {
+                simulation = Some(match option {
+                    "--joins" => Simulation::Joins,
+                    "--neighbours" => Simulation::Neighbours,
+                    _ => bail!("unknown simulation {option:?}: use --joins or --neighbours"),
+                });
+            } else if line == "Scripts: none" {
+                skips_scripts = true;
             } else if what.is_empty() {
                 line.clone_into(&mut what);
             }
@@ -79,12 +101,17 @@ impl Mutant {
         let question = format!("crate::mutated(\"{name}\")");
         ensure!(!what.is_empty(), "the first line must say what the bug is");
         ensure!(text.contains(&question), "no changed line asks {question}");
-        Ok(Self { name, what, world, recovery, hunks })
+        Ok(Self { name, what, world, simulation, breaks_invariant: false, skips_scripts, hunks })
     }
 
-    /// Whether the bug lies in the consensus core, whose scripts must find it.
+    /// Whether the simulator must find the bug.
+    pub(super) fn needs_simulator(&self) -> bool {
+        self.breaks_invariant || self.simulation.is_some() || !self.is_in_core()
+    }
+
+    /// Whether the bug lies in the consensus core and within reach of its scripts, which must then find it.
     pub(super) fn is_in_core(&self) -> bool {
-        self.hunks.iter().all(|hunk| hunk.file.starts_with("crates/core/raft/"))
+        !self.skips_scripts && self.hunks.iter().all(|hunk| hunk.file.starts_with("crates/core/raft/"))
     }
 }
 
@@ -164,7 +191,7 @@ impl Hunk {
 
 #[cfg(test)]
 mod tests {
-    use super::{Mutant, edited, patched};
+    use super::{Mutant, Simulation, edited, patched};
 
     const TEXT: &str = "one\ntwo\nthree\nfour\ntwo\n";
 
@@ -185,6 +212,16 @@ mod tests {
         assert!(!mutant.is_in_core());
         let refused = Mutant::parse("B".into(), "It is wrong.\n+++ b/f\n@@ -1 +1 @@\n one\n+crate::mutated(\"A\")\n");
         assert!(refused.is_err_and(|error| error.to_string().contains("crate::mutated(\"B\")")));
+    }
+
+    #[test]
+    fn headers_choose_the_checks() {
+        let diff = "+++ b/crates/core/raft/f\n@@ -1 +1 @@\n one\n+crate::mutated(\"A\")\n";
+        let parse = |header: &str| Mutant::parse("A".into(), &format!("It is wrong.\n{header}\n{diff}"));
+        assert_eq!(parse("Simulator: --joins").unwrap().simulation, Some(Simulation::Joins));
+        assert!(parse("Simulator: --other").is_err());
+        assert!(parse("").unwrap().is_in_core());
+        assert!(!parse("Scripts: none").unwrap().is_in_core());
     }
 
     #[test]
