@@ -10,11 +10,13 @@
 //! | [`protocols`] | that tables by protocol name all protocols |
 //! | [`manual`] | that the manual lists each page once, stays short, and names tests only for developers |
 //! | [`claims`] | that the tests that pages name exist |
+//! | [`invariants`] | that each invariant names an assert that exists, and a known bug or a test |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |
 //! | [`tiers`] | that each test, file and command belongs to a tier of `cargo xtask test` |
 
 mod claims;
 mod facts;
+mod invariants;
 mod layers;
 mod manifest;
 mod manual;
@@ -69,6 +71,7 @@ pub(crate) fn run(root: &Path, scripts: BTreeSet<String>) -> anyhow::Result<Exit
     }
     findings.extend(manual::check(&files));
     findings.extend(protocols::check(&files));
+    findings.extend(invariants::check(&files));
     findings.extend(rooms::check(&files));
     for finding in &findings {
         say(finding);
