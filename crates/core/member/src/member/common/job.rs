@@ -49,6 +49,7 @@ impl Task {
         limits: &Limits,
     ) -> (Result<Decided, Interruption>, Work) {
         let decide = || {
+            let revision = state.revision();
             let mut transaction = state.begin(call.unix_milliseconds);
             transaction.postpone_above(call.deleted_at_once);
             transaction.keep_decisions(limits.decision_records);
@@ -67,7 +68,9 @@ impl Task {
                 }
             };
             let is_postponed = transaction.is_postponed();
-            Decided { step, delta: transaction.finish(), is_postponed }
+            let delta = transaction.finish();
+            debug_assert!(delta.is_some() || state.revision() == revision, "each new revision has a delta");
+            Decided { step, delta, is_postponed }
         };
         Work::of(|| contain(protocol.id(), call.limit, decide))
     }

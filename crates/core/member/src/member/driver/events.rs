@@ -253,6 +253,10 @@ impl Member {
                     || self.repair.state.lets_pass()
                     || self.storage.space.lets_others_campaign(&self.environment, &self.consensus, &self.connections));
             if !passes {
+                if campaigns {
+                    let Member { environment, consensus, machine, cluster, .. } = &*self;
+                    cluster.bootstrap.assert_may_campaign(environment, consensus, machine, &cluster.state);
+                }
                 self.consensus.step(timer.into());
             }
         }

@@ -307,6 +307,7 @@ impl LeaderProgress {
         self.step_downs.unfit_until = awake + UNFIT_TIME;
         self.step_downs.count = (self.step_downs.count + 1).min(DOUBLINGS_MAX);
         consensus.step(Input::ReplicationStalled);
+        assert!(!consensus.raft().positions().leads, "a leader whose entries reach no quorum steps down");
     }
 
     pub(super) fn findings_of_followers(&self, environment: &Environment, consensus: &Consensus) -> Vec<Finding> {

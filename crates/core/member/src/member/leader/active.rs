@@ -221,6 +221,7 @@ impl LeaderState {
         };
         let is_near = source.is_some() && is_near(context, protocol.as_ref(), self.decider.working.state());
         let before = is_near.then(|| self.decider.working.state().clone());
+        let revision = self.decider.working.state().revision();
         let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits);
         // A deletion is counted before it is made, so an interrupted call has counted more than it did.
         let cost = work.cost().min(call.limit);
@@ -232,6 +233,7 @@ impl LeaderState {
             }
             Err(Interruption::Panic(message)) => {
                 self.decider.undo(context);
+                debug_assert!(self.decider.working.state().revision() == revision, "a panic is rolled back");
                 self.decider.panicked(context, id, task, message);
             }
             postponed => {

@@ -144,6 +144,8 @@ impl Leader {
         let Some((tail, weight)) = short_tail(environment, consensus, machine) else {
             return self.warm_up.begin(environment, consensus, machine, now);
         };
+        let unapplied = consensus.raft().last().index.ahead_of(machine.applied());
+        debug_assert!(tail.len() as u64 == unapplied, "a new leader starts from its whole log");
         self.replayed += weight as u64;
         let (since, backlog) = self.warm_up.finish();
         lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()));

@@ -56,7 +56,12 @@ impl Verdict {
                 LeaderResponse::NoSpace { index, bytes_left, reserve_bytes }
             }
         };
-        (self.requester, outcome.after_steps(is_unfinished))
+        let outcome = outcome.after_steps(is_unfinished);
+        debug_assert!(
+            !self.is_begun || matches!(outcome, LeaderResponse::Decided { .. } | LeaderResponse::Unfinished(_)),
+            "a partly applied request is never reported as not applied"
+        );
+        (self.requester, outcome)
     }
 }
 

@@ -138,9 +138,14 @@ impl LeaseAges {
         assert!(self.elected <= self.led, "the lease clock never runs backwards");
         let has_age = self.is_tracked(lease) && !self.is_unconfirmed(lease) && !self.unapplied.contains(&id);
         let written = if has_age { self.written.get(&id).copied().unwrap_or(self.loaded) } else { self.elected };
-        let budget = self.logged_budget(lease).saturating_sub(self.elected.saturating_sub(written) / MILLISECOND);
+        let age = self.elected.saturating_sub(written) / MILLISECOND;
+        let budget = self.logged_budget(lease).saturating_sub(age);
         let grace = self.grace(lease);
         let left = budget.saturating_sub(grace).max(budget.min(grace));
+        // A client can ask for a TTL that saturates the budget. No deadline in nanoseconds is that far away.
+        let promised = lease.remaining_milliseconds.min(lease.ttl_milliseconds).min(u64::MAX / MILLISECOND);
+        assert!(left >= promised.saturating_sub(age), "a new leader never shortens a lease");
+        assert!(left <= lease.ttl_milliseconds, "a new leader gives a lease at most its TTL");
         Inheritance { left, grace: budget - left }
     }
 

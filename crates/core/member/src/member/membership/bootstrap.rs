@@ -155,6 +155,20 @@ impl Bootstrap {
         membership_state.is_founder(environment, consensus, machine) && (!self.have_data.is_empty() || waits())
     }
 
+    /// Asserts the rule against a second ensemble, just before this member campaigns.
+    pub(in crate::member) fn assert_may_campaign(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+    ) {
+        assert!(
+            self.have_data.is_empty() || !membership_state.is_founder(environment, consensus, machine),
+            "an empty member does not campaign beside a member with data"
+        );
+    }
+
     /// Whether `message` requests a vote that would bootstrap an ensemble too early. A candidate with log entries
     /// belongs to an existing ensemble.
     pub(in crate::member) fn is_early_bootstrap(

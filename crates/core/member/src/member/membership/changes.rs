@@ -80,7 +80,7 @@ impl Changes {
     ) -> Option<Response> {
         match final_level(environment, consensus, connections, membership_state) {
             Ok(level) => {
-                let tag = raise_level(environment, consensus, connections, &level);
+                let tag = raise_level(environment, consensus, connections, membership_state, &level);
                 self.track(tag, PendingChange { requester, subject: Some(environment.options.id) });
                 None
             }

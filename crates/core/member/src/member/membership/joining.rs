@@ -173,6 +173,7 @@ impl Joining {
             return Ok((add(&present, false)?, JoinAnswer::Adding));
         };
         self.check_replacement(environment, consensus, membership_state, holder, request)?;
+        assert!(holder <= number, "a join request never removes a successor");
         let (without, _) =
             target(&present, &MembershipChange::Remove { id: holder }, context).map_err(|reason| reason.to_string())?;
         let learner = present.learners.get(&holder);

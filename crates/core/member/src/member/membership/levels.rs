@@ -98,8 +98,15 @@ pub(super) fn raise_level(
     environment: &Environment,
     consensus: &mut Consensus,
     connections: &Connections,
+    membership_state: &MembershipState,
     level: &FeatureLevel,
 ) -> Tag {
+    let supports = |id| connections.release_of(environment, id).is_none_or(|(_, newest)| newest >= level.version);
+    assert!(
+        level.version <= membership_state.level().version
+            || consensus.raft().membership().members().into_iter().all(supports),
+        "the level rises only to a version that all connected members support"
+    );
     let tag = consensus.new_tag();
     let membership =
         Roster::raised(consensus.raft().membership(), level, |id| Some(connections.release_of(environment, id)?.0));

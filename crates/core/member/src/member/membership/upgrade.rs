@@ -178,7 +178,7 @@ impl Upgrade {
             return;
         }
         self.rise_at = now.nanoseconds.saturating_add(heartbeat);
-        raise_level(environment, consensus, connections, &common);
+        raise_level(environment, consensus, connections, membership_state, &common);
     }
 
     /// Passes the waiting requests to `enqueue` once their tables are in use. Returns the responses to declined ones.

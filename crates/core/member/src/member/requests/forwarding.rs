@@ -200,6 +200,7 @@ impl Forwarder {
             self.unsent.insert(number);
         }
         if asked.stream != StreamId::NONE {
+            debug_assert!(!self.broken.contains(&asked.stream), "no request follows a lost one in its stream");
             self.streams.entry(asked.stream).or_default().push_back(number);
         }
         self.asked.push(number, asked);

@@ -215,6 +215,9 @@ impl Requests {
         responses: impl IntoIterator<Item = Response>,
     ) {
         for (requester, outcome) in responses {
+            if let LeaderResponse::Decided { index, .. } = &outcome {
+                debug_assert!(*index <= consensus.raft().positions().commit.0, "a reply leaves only after its commit");
+            }
             if requester.member == environment.options.id {
                 self.handle_response(
                     environment,
