@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// A hash of bcrypt whose bits are all zero, so no known password has it.
 const NO_PASSWORD: &str = "$2a$10$.....................................................";
 
-const EMPTY_DATABASE: &str = "the old servers seem to have an empty database, so the members keep their users: restore it, or create any user there";
+const EMPTY_DATABASE: &str = "the old servers seem to have an empty database, so the members keep their copies: restore it, or create any user there";
 
 pub(super) async fn run(run: &Run) {
     loop {
@@ -108,6 +108,14 @@ async fn read(run: &Run, findings: &mut Findings) -> Result<Option<convert::Acco
         return Err(Failure::Broken(EMPTY_DATABASE.to_owned()));
     }
     Ok(Some(convert::accounts(source, &run.shared.settings, findings)))
+}
+
+/// Fails if the accounts show an empty database. It reads them afresh, since their last round may precede the loss.
+pub(super) async fn check_database(run: &Run) -> Result<(), Failure> {
+    if marked(&run.shared.member.view(), ACCOUNTS).is_empty() {
+        return Ok(());
+    }
+    read(run, &mut Findings::default()).await.map(drop)
 }
 
 /// Whether the old servers have lost their database. A copy would lock all moved clients out, and could bring Nacos's default password.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::compare::Comparison;
 use super::data::is_mass_loss;
-use super::{Run, keep_refusal};
+use super::{Run, accounts, keep_refusal};
 use crate::command::{Kind, Verdict};
 use crate::migration::answers::Namespace;
 use crate::migration::client::Failure;
@@ -45,6 +45,9 @@ pub(super) async fn copy(run: &Run, listed: Vec<Namespace>, findings: &mut Findi
             format!("the old servers lack {} of {copied}, which stay: delete them at the members", missing.len());
         findings.refused.insert("namespaces".to_owned(), cause);
         return Ok(());
+    }
+    if !missing.is_empty() {
+        accounts::check_database(run).await?;
     }
     for id in missing {
         run.submit(Kind::RemoveNamespace(String::from_utf8_lossy(&id).into_owned())).await?;

@@ -268,7 +268,11 @@ impl Plan {
 
     /// Forgets the requests since `before`. The next step decides again.
     pub(super) fn undo_requests(&mut self, before: &Plan) {
-        self.sent.clone_from(&before.sent);
+        let undone = std::mem::replace(&mut self.sent, before.sent.clone());
+        // A registration without an answer may have arrived. Its copy must not count as a row that has outlasted an earlier end.
+        self.sent.retain(|key, sent| {
+            matches!(sent, Sent::Registered(_)) || !matches!(undone.get(key), Some(Sent::Registered(_)))
+        });
         self.last_time = before.last_time;
     }
 

@@ -411,3 +411,16 @@ fn a_service_with_a_pending_deregistration_gets_new_instances_but_not_its_own_co
     plan.undo_requests(&before);
     assert_eq!(plan.step(5500, &Here::default(), &old).requests, [(Verb::Deregister, copy)]);
 }
+
+#[test]
+fn a_registration_without_an_answer_is_not_copied_back() {
+    let mut plan = Plan::default();
+    let here = Here { own: vec![(instance(1), Life::Connection)], copies: Vec::new() };
+    plan.step(0, &here, &[]);
+    plan.step(500, &Here::default(), &[]);
+    let before = plan.clone();
+    let (_, copy) = plan.step(1000, &here, &[]).requests.remove(0);
+    plan.undo_requests(&before);
+    let steps = plan.step(6000, &Here::default(), std::slice::from_ref(&copy));
+    assert_eq!(steps, Steps { copies: None, requests: vec![(Verb::Deregister, copy)] });
+}

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::configs::present_md5;
 use super::data::{CONCURRENT, Job, Round, is_mass_loss, together};
 use super::probes::{BetaProbe, other_details};
-use super::{PAUSE, Run, configs, keep_refusal};
+use super::{PAUSE, Run, accounts, configs, keep_refusal};
 use crate::migration::answers::ListedConfig;
 use crate::migration::client::Failure;
 use crate::migration::convert::{Findings, keep_illegal, variant_subject};
@@ -148,6 +148,9 @@ impl Watch {
                 format!("the old servers lack {} of {copied}, which stay: delete them at the members", missing.len());
             round.findings.refused.insert("configurations".to_owned(), cause);
             return Ok(());
+        }
+        if !missing.is_empty() {
+            accounts::check_database(run).await?;
         }
         for key in &missing {
             keep_refusal(&mut round.findings, &key.subject(), configs::remove_unlisted(run, key).await)?;

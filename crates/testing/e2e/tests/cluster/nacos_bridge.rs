@@ -296,7 +296,10 @@ fn a_hung_write_does_not_hold_back_the_new_instance_of_another_service() {
     let file = target.data().join("password");
     let new = Side::of(member);
     std::fs::write(&file, PASSWORD).unwrap();
-    well(&follow(member, &[&stand_in(stage), "--username", "boss", "--password-file", text(&file)]));
+    let address = stand_in(stage);
+    let begin = follow(member, &[&address, "--username", "boss", "--password-file", text(&file)]);
+    // A stall breaks the bridge for a moment, which fails the command.
+    wait_until("the first copy", || conclave(&begin).success);
     assert_eq!(new.ports("web"), [1]);
     new.ask("POST", &format!("{INSTANCE}moved&port=7&ephemeral=false"));
     wait_until("the new instance", || new.ports("web").contains(&2));

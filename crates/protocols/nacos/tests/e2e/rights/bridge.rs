@@ -8,7 +8,7 @@ use axum::{Json, Router};
 use serde_json::json;
 
 use super::old;
-use super::server::Server;
+use super::server::{Server, http, token};
 use super::table::User;
 use crate::auth::{FAST_HASHES, LOGINS};
 use crate::{HttpAnswer, Member, eventually};
@@ -51,7 +51,7 @@ async fn a_deletion_crosses_the_bridge_while_all_other_reads_hang() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_database_locks_no_moved_client_out() {
+async fn an_empty_database_locks_no_moved_client_out_and_deletes_no_namespace() {
     static IS_EMPTY: AtomicBool = AtomicBool::new(false);
     static EMPTY_ROUNDS: AtomicUsize = AtomicUsize::new(0);
     let serve = |uri: Uri, headers: HeaderMap| {
@@ -60,11 +60,20 @@ async fn an_empty_database_locks_no_moved_client_out() {
             EMPTY_ROUNDS.fetch_add(1, Ordering::SeqCst);
         }
         let users = if EMPTY_ROUNDS.load(Ordering::SeqCst) == 0 { users() } else { Vec::new() };
-        std::future::ready(old::answer("2.2.3", &users, uri.path(), &headers).map(Json))
+        let mut answer = old::answer("2.2.3", &users, uri.path(), &headers);
+        if uri.path().ends_with("/namespaces") && !users.is_empty() {
+            answer = Ok(json!({"code": 200, "data": [{"namespace": "kept", "namespaceShowName": "kept"}]}));
+        }
+        std::future::ready(answer.map(Json))
     };
-    let (_member, server) = bridged(Router::new().fallback(serve)).await;
+    let (member, server) = bridged(Router::new().fallback(serve)).await;
+    let admin = token(&member.address, "nacos", "secret").await;
+    let has_namespace =
+        async || http(&member.address, &admin, "GET", "/v1/console/namespaces?").await.text().contains("kept");
+    eventually("the namespace", async || has_namespace().await).await;
     IS_EMPTY.store(true, Ordering::SeqCst);
-    eventually("the end of a round", async || EMPTY_ROUNDS.load(Ordering::SeqCst) >= 2).await;
+    eventually("the end of a round", async || EMPTY_ROUNDS.load(Ordering::SeqCst) >= 4).await;
+    assert!(has_namespace().await);
     assert!(server.allowed(QUERY).await.contains(&'a'));
 }
 

@@ -63,7 +63,8 @@ async fn check_pause_of_fuzzy_watch(module: &str, request: &str, creation: &str)
     }
     assert!(client.acknowledged_push().await.body.to_string().contains("open"));
     change("POST", permission).await;
-    assert!(client.acknowledged_push().await.body.to_string().contains("closed"));
+    // After a stall, the member may repeat the earlier push.
+    while !client.acknowledged_push().await.body.to_string().contains("closed") {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
