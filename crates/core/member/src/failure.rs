@@ -68,8 +68,8 @@ pub enum Reason {
         /// Which limit it is, and which protocols hold the bytes.
         details: Box<QuotaRefusal>,
     },
-    /// The request would make the state grow, and the disk of the leader is full, or those of so many members that no
-    /// majority has room. Breaks no stream, like [`OverQuota`](Reason::OverQuota).
+    /// The request would make the state grow, and the disk of the leader is full, or no majority of the members has
+    /// free space. Breaks no stream, like [`OverQuota`](Reason::OverQuota).
     NoSpace {
         /// Bytes of the log's reserve that are left.
         bytes_left: u64,

@@ -18,7 +18,7 @@ pub struct Context {
     pub origin: NodeId,
     /// The leader's term.
     pub term: u64,
-    /// Set in [`Protocol::expire`], unless the lease already ends in steps.
+    /// Set in [`Protocol::expire`], unless the call continues an expiry that takes several steps.
     pub expiry: Option<Expiry>,
 }
 

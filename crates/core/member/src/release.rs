@@ -18,8 +18,8 @@ use crate::codec::{Reader, Writer};
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
 pub const NEWEST_VERSION: u16 = 10;
-/// From this version on, members repair each other's logs without a leader, and note a committed entry behind their
-/// log.
+/// From this version on, members repair each other's logs without a leader, and store a committed entry in
+/// their [`DurableMark`](crate::DurableMark).
 pub(crate) const REPAIR_VERSION: u16 = 10;
 /// From this version on, members understand [questions](crate::PeerMessage::Question) and
 /// [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).

@@ -68,12 +68,12 @@ impl LogReplay {
     pub fn add(&mut self, mut write: Write<Batch>) -> Result<(), ReplayError> {
         if self.begin == Begin::Unknown {
             self.begin = if write.previous == LogId::default() { Begin::Known } else { Begin::Guessed };
-            self.start_behind(&mut write);
+            self.restart_at(&mut write);
         }
         if self.begin == Begin::Guessed {
             let guess = self.recovered.base.last.index;
             if write.cut.is_some_and(|cut| cut <= guess) {
-                self.start_behind(&mut write);
+                self.restart_at(&mut write);
             }
         }
         match &write.base {
@@ -108,7 +108,7 @@ impl LogReplay {
     }
 
     /// Discards the entries replayed so far, and takes `write.previous` as the base.
-    fn start_behind(&mut self, write: &mut Write<Batch>) {
+    fn restart_at(&mut self, write: &mut Write<Batch>) {
         write.cut = None;
         let membership = std::mem::take(&mut self.recovered.base.membership);
         self.recovered = Recovered { ballot: self.recovered.ballot, ..Recovered::empty(membership) };
@@ -135,21 +135,21 @@ mod tests {
 
     #[test]
     fn a_log_may_begin_with_a_record_whose_base_lies_before_it() {
-        let mut fold = LogReplay::new(Membership::of_voters([NodeId(1)]));
+        let mut replay = LogReplay::new(Membership::of_voters([NodeId(1)]));
         for write in [write(Some(10), 15, 0), write(None, 15, 5), write(Some(12), 20, 0), write(Some(17), 20, 3)] {
-            fold.add(write).expect("each record follows the one before it");
+            replay.add(write).expect("each record follows the one before it");
         }
-        let folded = fold.finish().expect("the last base says where the log begins");
-        assert_eq!((folded.base.last, folded.last()), (at(17), at(23)));
+        let recovered = replay.finish().expect("the last base says where the log begins");
+        assert_eq!((recovered.base.last, recovered.last()), (at(17), at(23)));
     }
 
     #[test]
     fn an_older_base_after_a_newer_one_is_ignored() {
-        let mut fold = LogReplay::new(Membership::of_voters([NodeId(1)]));
+        let mut replay = LogReplay::new(Membership::of_voters([NodeId(1)]));
         for write in [write(None, 0, 20), write(Some(17), 20, 0), write(Some(12), 20, 3)] {
-            fold.add(write).expect("each record follows the one before it");
+            replay.add(write).expect("each record follows the one before it");
         }
-        let folded = fold.finish().expect("the log is whole");
-        assert_eq!((folded.base.last, folded.last()), (at(17), at(23)));
+        let recovered = replay.finish().expect("the log is whole");
+        assert_eq!((recovered.base.last, recovered.last()), (at(17), at(23)));
     }
 }

@@ -18,7 +18,7 @@ const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
 /// numbers.
 const REVISIONS_PER_MILLISECOND: u64 = 100;
 /// The most revisions that the clock can add. It limits the effect of a wrong clock.
-const MOST: u64 = 1 << 56;
+const ADDED_REVISIONS_MAX: u64 = 1 << 56;
 /// A wrong clock gives at most this term, which leaves room for protocols whose epochs have 31 bits.
 const TERM_MAX: u64 = 1 << 30;
 
@@ -40,7 +40,7 @@ pub(crate) fn is_marked(roster: &Roster) -> bool {
 pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
     let since = |then: u64| {
         let milliseconds = now_unix_milliseconds.saturating_sub(then.max(EPOCH_UNIX_MILLISECONDS));
-        milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(MOST)
+        milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(ADDED_REVISIONS_MAX)
     };
     // The argument of `max` covers a state whose revision is ahead of the clock.
     since(EPOCH_UNIX_MILLISECONDS).max(revision.saturating_add(since(changed_unix_milliseconds)))
@@ -72,7 +72,7 @@ mod tests {
             let [first, second] = [1000, 2000].map(|later| first_revision(revision, SAVED, SAVED + later));
             assert!(first > revision && second - first == 100_000);
             assert_eq!(first_revision(revision, SAVED, 0), revision);
-            assert_eq!(first_revision(revision, SAVED, u64::MAX), revision + MOST);
+            assert_eq!(first_revision(revision, SAVED, u64::MAX), revision + ADDED_REVISIONS_MAX);
         }
         let newer_backup = first_revision(9000, SAVED + 5000, SAVED + 7000);
         assert!(first_revision(7, SAVED, SAVED + 6000) < newer_backup);

@@ -38,7 +38,7 @@ pub struct Roster {
     pub leaving: Option<(NodeId, MemberRecord)>,
     /// The features that all members support and may use.
     pub level: FeatureLevel,
-    /// Fields of later releases, which this release preserves. It also holds the mark of [`crate::restored`].
+    /// Fields of later releases, which this release preserves. The bytes also hold the mark of [`crate::restored`].
     pub rest: Bytes,
 }
 

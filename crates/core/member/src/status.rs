@@ -192,7 +192,7 @@ impl std::ops::AddAssign for ProtocolWork {
 }
 
 impl Status {
-    /// Leases of this protocol that ran out here as leader since the start.
+    /// The number of this protocol's leases that this member has expired as leader since its start.
     #[must_use]
     pub fn expired_of(&self, protocol: ProtocolId) -> u64 {
         self.expired.get(&protocol).copied().unwrap_or(0)
@@ -226,7 +226,7 @@ pub struct SnapshotTransferStatus {
     pub resumed: u64,
 }
 
-/// The files of a member, and the space beside them.
+/// The files of a member, and the free disk space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DiskUsage {

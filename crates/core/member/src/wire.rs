@@ -131,7 +131,7 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         PeerMessage::ForwardResponse { number, outcome } => {
             writer.u8(3);
             writer.u64(*number);
-            write_outcome(writer, outcome);
+            write_response(writer, outcome);
         }
         PeerMessage::Touch { leases } => {
             writer.u8(4);
@@ -230,7 +230,7 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
             term: reader.u64()?,
             leader_request: read_leader_request(reader)?,
         },
-        3 => PeerMessage::ForwardResponse { number: reader.u64()?, outcome: read_outcome(reader)? },
+        3 => PeerMessage::ForwardResponse { number: reader.u64()?, outcome: read_response(reader)? },
         4 => {
             let count = reader.count(8)?;
             let leases = (0..count).map(|_| read_lease(reader)).collect::<Option<_>>()?;
@@ -444,7 +444,7 @@ fn read_leader_request(reader: &mut Reader) -> Option<LeaderRequest> {
     })
 }
 
-fn write_outcome(writer: &mut Writer, outcome: &LeaderResponse) {
+fn write_response(writer: &mut Writer, outcome: &LeaderResponse) {
     match outcome {
         LeaderResponse::Decided { index, reply } => {
             writer.u8(1);
@@ -466,7 +466,7 @@ fn write_outcome(writer: &mut Writer, outcome: &LeaderResponse) {
         LeaderResponse::Declined(Decline::Panicked) => writer.u8(13),
         LeaderResponse::Unfinished(refusal) => {
             writer.u8(UNFINISHED);
-            write_outcome(writer, refusal);
+            write_response(writer, refusal);
         }
         LeaderResponse::Declined(Decline::UnknownProtocol(protocol)) => {
             writer.u8(5);
@@ -508,13 +508,13 @@ fn write_outcome(writer: &mut Writer, outcome: &LeaderResponse) {
 /// The kind byte of [`LeaderResponse::Unfinished`]. It wraps another response, and cannot be nested.
 const UNFINISHED: u8 = 14;
 
-fn read_outcome(reader: &mut Reader) -> Option<LeaderResponse> {
+fn read_response(reader: &mut Reader) -> Option<LeaderResponse> {
     let kind = reader.u8()?;
     let inner = if kind == UNFINISHED { reader.u8()? } else { kind };
-    Some(read_plain_outcome(inner, reader)?.after_steps(kind == UNFINISHED))
+    Some(read_plain_response(inner, reader)?.after_steps(kind == UNFINISHED))
 }
 
-fn read_plain_outcome(kind: u8, reader: &mut Reader) -> Option<LeaderResponse> {
+fn read_plain_response(kind: u8, reader: &mut Reader) -> Option<LeaderResponse> {
     Some(match kind {
         1 => LeaderResponse::Decided { index: reader.u64()?, reply: reader.payload()? },
         2 => LeaderResponse::Barrier { index: reader.u64()? },

@@ -41,17 +41,17 @@ pub(crate) fn target(
     let id = match change {
         MembershipChange::Add { member, learner } => add(&mut target, &mut roster, member, *learner, change_context)?,
         MembershipChange::Promote { id } => {
-            let id = present(membership, *id);
+            let id = resolve_number(membership, *id);
             promote(&mut target, id)?;
             id
         }
         MembershipChange::Remove { id } => {
-            let id = present(membership, *id);
+            let id = resolve_number(membership, *id);
             remove(&mut target, &mut roster, id)?;
             id
         }
         MembershipChange::Update { id, name, peer, client, priority } => {
-            let id = present(membership, *id);
+            let id = resolve_number(membership, *id);
             let mut member = known(&roster, id)?.address(id, membership);
             member.name = name.clone().unwrap_or(member.name);
             member.peer = peer.clone().unwrap_or(member.peer);
@@ -138,7 +138,7 @@ fn add(
 }
 
 /// Resolves a member's number or ID to its number. An unknown value is returned unchanged.
-fn present(membership: &Membership, id: NodeId) -> NodeId {
+fn resolve_number(membership: &Membership, id: NodeId) -> NodeId {
     let members = membership.members();
     if members.contains(&id) { id } else { members.into_iter().find(|member| id_of(*member) == id.0).unwrap_or(id) }
 }

@@ -1,7 +1,7 @@
 //! Long deltas that the leader announces before it proposes them.
 //!
-//! A follower applies such a delta to a branch of its state, so that the entry later costs only a merge. This is only
-//! an optimization: without the branch, the entry is applied like any other.
+//! A follower applies such a delta to a *branch*, a private copy of its state, so that the entry later costs only a
+//! merge. This is only an optimization: without the branch, the entry is applied like any other.
 
 use bytes::Bytes;
 use raft::{Index, NodeId};

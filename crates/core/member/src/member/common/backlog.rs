@@ -11,9 +11,9 @@ use crate::ProtocolId;
 
 /// The number of request timeouts for which a stream with a dropped request is remembered. The requester ends the
 /// stream within one timeout. The rest covers requests in transit: a connection that is silent for longer is closed.
-const REMEMBERED: u64 = 10;
+const REMEMBERED_TIMEOUTS: u64 = 10;
 /// The number of scans for expired requests in one request timeout.
-const SWEEPS: u64 = 8;
+const SWEEPS_PER_TIMEOUT: u64 = 8;
 
 /// The action for the next request.
 pub(in crate::member) enum Next {
@@ -114,8 +114,8 @@ impl Backlog {
         self.queues.iter().any(|queue| queue.is_ready(&is_open))
     }
 
-    /// The arrival of a protocol's oldest request. Flows with a request in steps are left out, because that has no
-    /// timeout.
+    /// The arrival of a protocol's oldest request. Skips flows whose first request has a decided step, because such a
+    /// request has no timeout.
     pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<u64> {
         let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
         queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
@@ -152,7 +152,7 @@ impl Backlog {
 
     /// Drops the requests that have timed out. A request with a decided step stays until its last step.
     fn sweep(&mut self, now: u64, timeout: u64) {
-        self.sweep_at = now.saturating_add(timeout / SWEEPS);
+        self.sweep_at = now.saturating_add(timeout / SWEEPS_PER_TIMEOUT);
         while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
             self.ended.remove(&stream);
         }
@@ -161,7 +161,7 @@ impl Backlog {
             self.len -= 1;
             self.bytes -= old.bytes.len();
             if matches!(old.flow, Flow::Stream(_)) && self.ended.insert(old.source()) {
-                self.forget.push_back((now.saturating_add(timeout.saturating_mul(REMEMBERED)), old.source()));
+                self.forget.push_back((now.saturating_add(timeout.saturating_mul(REMEMBERED_TIMEOUTS)), old.source()));
             }
         }
     }
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
     use crate::StreamId;
 
-    const MISMATCH_TIMEOUT: u64 = 1_000;
+    const TIMEOUT: u64 = 1_000;
 
     fn request(number: u64, stream: u64, arrived: u64) -> Request {
         let requester = Requester { member: NodeId(2), number };
@@ -197,17 +197,17 @@ mod tests {
     #[test]
     fn once_a_request_was_dropped_no_later_one_of_its_stream_is_decided() {
         let mut backlog = Backlog::default();
-        backlog.push(request(1, 7, 0), MISMATCH_TIMEOUT);
-        backlog.push(request(2, 8, 500), MISMATCH_TIMEOUT);
-        backlog.push(request(3, 7, 600), MISMATCH_TIMEOUT);
-        backlog.push(request(4, 0, 700), MISMATCH_TIMEOUT);
+        backlog.push(request(1, 7, 0), TIMEOUT);
+        backlog.push(request(2, 8, 500), TIMEOUT);
+        backlog.push(request(3, 7, 600), TIMEOUT);
+        backlog.push(request(4, 0, 700), TIMEOUT);
         // Request 1 has timed out, and request 3 belongs to the same stream.
-        backlog.push(request(5, 8, 1_001), MISMATCH_TIMEOUT);
+        backlog.push(request(5, 8, 1_001), TIMEOUT);
         assert_eq!(rest(&mut backlog), [-3, 2, 4, 5]);
         // A request of that stream that was delayed in transit is refused as well.
-        backlog.push(request(6, 7, 5_000), MISMATCH_TIMEOUT);
+        backlog.push(request(6, 7, 5_000), TIMEOUT);
         assert_eq!(rest(&mut backlog), [-6]);
-        backlog.push(request(7, 7, 5_000 + MISMATCH_TIMEOUT * REMEMBERED), MISMATCH_TIMEOUT);
+        backlog.push(request(7, 7, 5_000 + TIMEOUT * REMEMBERED_TIMEOUTS), TIMEOUT);
         assert_eq!(rest(&mut backlog), [7], "the ended stream is forgotten");
         assert!(backlog.ended.is_empty() && backlog.forget.is_empty());
     }
@@ -215,9 +215,9 @@ mod tests {
     #[test]
     fn requests_without_a_stream_end_nothing() {
         let mut backlog = Backlog::default();
-        backlog.push(request(1, 0, 0), MISMATCH_TIMEOUT);
-        backlog.push(request(2, 0, 600), MISMATCH_TIMEOUT);
-        backlog.push(request(3, 0, 1_100), MISMATCH_TIMEOUT);
+        backlog.push(request(1, 0, 0), TIMEOUT);
+        backlog.push(request(2, 0, 600), TIMEOUT);
+        backlog.push(request(3, 0, 1_100), TIMEOUT);
         assert_eq!(rest(&mut backlog), [2, 3]);
     }
 }

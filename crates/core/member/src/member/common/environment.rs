@@ -61,7 +61,8 @@ impl Environment {
 
     /// Whether a request may overtake others: see [`crate::Protocol::is_urgent`].
     pub(in crate::member) fn is_urgent(&self, leader_request: &LeaderRequest) -> bool {
-        matches!(leader_request, LeaderRequest::Decide { protocol, request, .. } if self.protocols.is_urgent(*protocol, request))
+        let LeaderRequest::Decide { protocol, request, .. } = leader_request else { return false };
+        self.protocols.is_urgent(*protocol, request)
     }
 
     /// Records a fatal error, which makes the shell stop the member.

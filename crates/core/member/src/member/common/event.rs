@@ -296,7 +296,7 @@ pub enum Answer {
     JoinRequest(Option<Box<JoinRequest>>),
 }
 
-/// The member's output since the last drain. The shell carries out the effects in the order of the fields.
+/// The member's output since the shell last collected it. The shell carries out the effects in field order.
 #[derive(Default)]
 pub struct MemberEffects {
     /// Messages that may leave at once, in order for each peer and lane.
@@ -342,7 +342,7 @@ pub struct MemberEffects {
     pub diary: Vec<DiaryEntry>,
     /// The member must stop: it cannot go on without risking a wrong answer.
     pub fatal: Option<String>,
-    /// The member is to stop, once all else is carried out: it was removed from the ensemble.
+    /// The member was removed from the ensemble, and must stop after the other effects.
     pub retired: Option<String>,
     /// The member is to stop, take this number, and start again.
     pub numbered: Option<NodeId>,

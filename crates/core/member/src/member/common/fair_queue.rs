@@ -1,6 +1,6 @@
 //! Start-time fair queuing: each *flow*, a FIFO queue of items with one key, gets an equal share of the total cost.
 //!
-//! A flow's *place* is its virtual start time, with a sequence number for ties. The flow with the lowest place is
+//! A flow's *rank* is its virtual start time, with a sequence number for ties. The flow with the lowest rank is
 //! served next, and the item's cost is added to its start time. A *slot* is an index into the list of flows.
 
 use std::cmp::Reverse;
@@ -25,7 +25,7 @@ const KEPT_SLOTS: usize = 256;
 /// - the items of one flow leave in the order in which they came;
 /// - a flow that was empty waits for at most one item of each other flow;
 /// - a flow that is not empty is in `slots` and in `order` exactly once, and each other slot is in `free`;
-/// - the first flow in `order` has its true place there. Others may have an earlier one, from before they were charged.
+/// - the first flow in `order` has its true rank there. Others may have an earlier one, from before they were charged.
 #[derive(Clone, Debug)]
 pub(in crate::member) struct FairQueue<K, T> {
     flows: Vec<Flow<K, T>>,
@@ -35,8 +35,8 @@ pub(in crate::member) struct FairQueue<K, T> {
     order: BinaryHeap<Reverse<(Rank, usize)>>,
     /// The virtual time: the service that a flow would have received if it had never been empty.
     now: u64,
-    /// The last sequence number of a place. It keeps flows with equal start times in arrival order.
-    placed: u64,
+    /// The last sequence number of a rank. It keeps flows with equal start times in arrival order.
+    sequence: u64,
 }
 
 type Rank = (u64, u64);
@@ -56,7 +56,7 @@ impl<K, T> Default for FairQueue<K, T> {
             free: Vec::new(),
             order: BinaryHeap::new(),
             now: URGENT + 1,
-            placed: 0,
+            sequence: 0,
         }
     }
 }
@@ -77,7 +77,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         let mut first = self.order.peek_mut()?;
         let Reverse(((start, _), slot)) = *first;
         let flow = &mut self.flows[slot];
-        let item = flow.items.pop_front().expect("a flow with a place has an item");
+        let item = flow.items.pop_front().expect("a flow with a rank has an item");
         let start = if start == URGENT { self.now } else { start };
         let cost = cost(&item).max(1).saturating_mul(SCALE);
         self.now = self.now.max(start).saturating_add((cost / self.slots.len() as u64).max(1));
@@ -85,8 +85,8 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
             PeekMut::pop(first);
             self.free_slot(slot);
         } else {
-            self.placed += 1;
-            flow.rank = (start.saturating_add(cost), self.placed);
+            self.sequence += 1;
+            flow.rank = (start.saturating_add(cost), self.sequence);
             *first = Reverse((flow.rank, slot));
             drop(first);
         }
@@ -151,8 +151,8 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
     /// The items of a flow, which starts at `start` if it is new.
     fn flow(&mut self, key: K, start: u64) -> &mut VecDeque<T> {
         let slot = *self.slots.entry(key).or_insert_with(|| {
-            self.placed += 1;
-            let rank = (start, self.placed);
+            self.sequence += 1;
+            let rank = (start, self.sequence);
             let slot = self.free.pop().unwrap_or(self.flows.len());
             match self.flows.get_mut(slot) {
                 Some(flow) => (flow.key, flow.rank) = (key, rank),
@@ -174,7 +174,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.free.push(slot);
     }
 
-    /// Updates stale places until the top of `order` is current. An empty queue frees the memory of a burst.
+    /// Updates stale ranks until the top of `order` is current. An empty queue frees the memory of a burst.
     fn settle(&mut self) {
         while let Some(mut first) = self.order.peek_mut() {
             let Reverse((rank, slot)) = *first;
@@ -184,7 +184,7 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
             *first = Reverse((self.flows[slot].rank, slot));
         }
         if self.flows.len() > KEPT_SLOTS {
-            *self = FairQueue { now: self.now, placed: self.placed, ..FairQueue::default() };
+            *self = FairQueue { now: self.now, sequence: self.sequence, ..FairQueue::default() };
         }
     }
 }

@@ -17,6 +17,7 @@ pub(in crate::member) struct Requester {
 
 /// A response with its recipient.
 pub(in crate::member) type Response = (Requester, LeaderResponse);
+
 /// The base cost of each request, in units of [`state::Work::cost`]. A connection is charged for a decision's work only
 /// if that work exceeds the base cost.
 pub(super) const REQUEST_COST: u64 = 32;

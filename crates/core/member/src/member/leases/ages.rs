@@ -61,7 +61,7 @@ impl LeaseAges {
     }
 
     /// Advances `led` by the time since this term's leader was last observed, but by at most `timeout` nanoseconds.
-    fn leader_runs(&mut self, term: Term, awake: u64, timeout: u64) {
+    fn observe_leader(&mut self, term: Term, awake: u64, timeout: u64) {
         if let Some((_, last)) = self.seen.replace((term, awake)).filter(|(before, _)| *before == term) {
             self.led += awake.saturating_sub(last).min(timeout);
         }
@@ -151,7 +151,7 @@ impl LeaseAges {
 
     /// Ages the leases. Called in each turn of the leader, and on a follower for each Raft message from the leader.
     pub(in crate::member) fn count_lease_time(&mut self, environment: &Environment, term: Term) {
-        self.leader_runs(term, environment.clock.awake(), environment.options.pacing().election_max);
+        self.observe_leader(term, environment.clock.awake(), environment.options.pacing().election_max);
     }
 }
 
@@ -190,10 +190,10 @@ pub(super) mod tests {
             ages.inherit(ID, state.lease(ID).unwrap()).left
         };
         let mut ages = ages(LeaseRenewal::Logged);
-        ages.leader_runs(Term(1), 0, SECOND);
+        ages.observe_leader(Term(1), 0, SECOND);
         ages.applied(&grant, &state, SECOND / 2, SECOND);
-        (1..=10).for_each(|second| ages.leader_runs(Term(1), second * SECOND, SECOND));
-        ages.leader_runs(Term(2), 100 * SECOND, SECOND);
+        (1..=10).for_each(|second| ages.observe_leader(Term(1), second * SECOND, SECOND));
+        ages.observe_leader(Term(2), 100 * SECOND, SECOND);
         assert_eq!(left(&mut ages, None), 20_500, "the time between two leaders does not count");
         assert_eq!(left(&mut ages, Some(&grant)), 30_000);
         ages.state_replaced();
@@ -203,7 +203,7 @@ pub(super) mod tests {
     #[test]
     fn a_stalled_log_takes_no_time_from_a_lease_whose_touches_it_may_hide() {
         let mut ages = ages(LeaseRenewal::Unconfirmed);
-        (0..100).for_each(|second| ages.leader_runs(Term(1), second * SECOND, SECOND));
+        (0..100).for_each(|second| ages.observe_leader(Term(1), second * SECOND, SECOND));
         ages.begin_to_lead(std::iter::empty());
         let lease = Lease { ttl_milliseconds: 10_000, remaining_milliseconds: 9_500, owner: 1 };
         assert_eq!(ages.inherit(ID, &lease), Inheritance { left: 10_000, grace: 9_000 });

@@ -44,7 +44,7 @@ pub(in crate::member) struct Checkpoints {
     wants_refresh: bool,
     round: Option<Round>,
     /// Renewed leases whose checkpoints must still be reset to the full TTL.
-    restored: BTreeSet<LeaseId>,
+    pending_resets: BTreeSet<LeaseId>,
 }
 
 /// A round that is under way.
@@ -70,18 +70,18 @@ impl Checkpoints {
     /// Records a renewal. If the lease has a checkpoint, [`Checkpoints::restore`] must reset it.
     pub(in crate::member) fn heard(&mut self, state: &State, lease: LeaseId) {
         if state.lease(lease).is_some_and(|lease| lease.remaining_milliseconds < lease.ttl_milliseconds) {
-            self.restored.insert(lease);
+            self.pending_resets.insert(lease);
         }
     }
 
     /// Whether the lease was renewed, and its checkpoint is not yet reset.
     pub(in crate::member) fn needs_checkpoint(&self, lease: LeaseId) -> bool {
-        self.restored.contains(&lease)
+        self.pending_resets.contains(&lease)
     }
 
     /// Whether a round or a reset has work for this turn.
     pub(in crate::member) fn is_due(&self, awake: u64) -> bool {
-        self.round.is_some() || awake >= self.next_round || !self.restored.is_empty()
+        self.round.is_some() || awake >= self.next_round || !self.pending_resets.is_empty()
     }
 
     /// Writes the due checkpoints to `working`, and returns their delta.
@@ -93,20 +93,26 @@ impl Checkpoints {
         awake: u64,
         unix_milliseconds: u64,
     ) -> Option<Bytes> {
-        let due = self.passed(working, deadlines, ages, awake);
-        learn(working, due, unix_milliseconds)
+        let due = self.advance_round(working, deadlines, ages, awake);
+        write_checkpoints(working, due, unix_milliseconds)
     }
 
     /// Resets the checkpoints of renewed leases to the full TTL in `working`, and returns the delta.
     pub(in crate::member) fn restore(&mut self, working: &mut State, unix_milliseconds: u64) -> Option<Bytes> {
-        let restored = std::mem::take(&mut self.restored).into_iter();
-        let full = restored.filter_map(|id| Some((id, working.lease(id)?.ttl_milliseconds)));
+        let pending_resets = std::mem::take(&mut self.pending_resets).into_iter();
+        let full = pending_resets.filter_map(|id| Some((id, working.lease(id)?.ttl_milliseconds)));
         let due = full.collect();
-        learn(working, due, unix_milliseconds)
+        write_checkpoints(working, due, unix_milliseconds)
     }
 
     /// The checkpoints for the next leases of the round, if one is under way or due.
-    fn passed(&mut self, state: &State, deadlines: &Deadlines, ages: &LeaseAges, awake: u64) -> Vec<(LeaseId, u64)> {
+    fn advance_round(
+        &mut self,
+        state: &State,
+        deadlines: &Deadlines,
+        ages: &LeaseAges,
+        awake: u64,
+    ) -> Vec<(LeaseId, u64)> {
         if self.round.is_none() && awake >= self.next_round {
             self.round = Some(Round { cursor: None, refreshes: std::mem::take(&mut self.wants_refresh) });
             self.next_round = awake.saturating_add(PAUSE);
@@ -146,7 +152,7 @@ impl Round {
 }
 
 /// Writes each lease's remaining milliseconds to `working`, and returns the delta.
-fn learn(working: &mut State, due: Vec<(LeaseId, u64)>, unix_milliseconds: u64) -> Option<Bytes> {
+fn write_checkpoints(working: &mut State, due: Vec<(LeaseId, u64)>, unix_milliseconds: u64) -> Option<Bytes> {
     if due.is_empty() {
         return None;
     }

@@ -21,7 +21,7 @@ pub(in crate::member) struct Deadlines {
     /// The leases from earlier leaders that this one has not renewed, each with its unused grace in milliseconds.
     inherited: BTreeMap<LeaseId, u64>,
     /// The number of expiry checks so far.
-    looks: u64,
+    checks: u64,
     /// Present until a new leader has taken over all leases.
     filling: Option<Filling>,
     /// When the leader was elected.
@@ -58,7 +58,7 @@ impl Deadline {
 }
 
 /// The most leases that one turn takes over, or checks for expiry.
-const LOOKS: usize = 4096;
+const CHECKS_PER_TURN: usize = 4096;
 /// The queue's resolution in nanoseconds. Leases expire within one slot after their deadline, never before it.
 const SLOT: u64 = 32 * MILLISECOND;
 
@@ -89,7 +89,7 @@ impl Deadlines {
     pub(in crate::member) fn fill(&mut self, state: &State, ages: &LeaseAges) {
         let Some(filling) = self.filling else { return };
         let mut last = None;
-        for (id, lease) in state.leases_after(filling.after).take(LOOKS) {
+        for (id, lease) in state.leases_after(filling.after).take(CHECKS_PER_TURN) {
             self.take_over(ages, id, *lease, filling.since);
             last = Some(id);
         }
@@ -182,12 +182,12 @@ impl Deadlines {
     /// deadline.
     pub(in crate::member) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool, u64)> {
         let mut expired = Vec::new();
-        for _ in 0..LOOKS {
+        for _ in 0..CHECKS_PER_TURN {
             if expired.len() >= most || !self.is_due(awake) {
                 break;
             }
             let &(_, lease) = self.queue.first().expect("a lease is due");
-            self.looks += 1;
+            self.checks += 1;
             if self.leases[&lease].at > awake {
                 self.queue(lease);
             } else {
@@ -202,7 +202,7 @@ impl Deadlines {
     /// Lists expired leases like [`Deadlines::take_due`], but removes none. Includes [deferred](Deadlines::defer)
     /// leases.
     pub(in crate::member) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool, u64)> {
-        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(LOOKS);
+        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(CHECKS_PER_TURN);
         near.filter_map(move |&(_, lease)| {
             let deadline = self.leases[&lease];
             (deadline.at <= awake).then_some((lease, deadline.is_renewed(), deadline.at))
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn a_million_leases_are_taken_over_and_kept_alive_a_bounded_part_at_a_time() {
         let mut state = State::new(&[]);
-        let leases = 3 * LOOKS as i64 + 5;
+        let leases = 3 * CHECKS_PER_TURN as i64 + 5;
         let mut transaction = state.begin(0);
         for id in 1..=leases {
             transaction.grant(LeaseId(id), 1000, 1);
@@ -325,15 +325,15 @@ mod tests {
         while deadlines.is_filling() {
             deadlines.fill(&state, &ages);
             turns += 1;
-            assert!(deadlines.leases.len() <= turns * LOOKS + 1);
+            assert!(deadlines.leases.len() <= turns * CHECKS_PER_TURN + 1);
         }
         assert_eq!((turns, deadlines.leases.len() as i64), (5, leases));
         // All leases are due in the same slot, and all are renewed. The checks take several turns, and none expires.
         for id in 1..=leases {
             deadlines.renew(LeaseId(id), 3 * SECOND / 2);
         }
-        for look in 0..4 {
-            assert!(deadlines.is_due(2 * SECOND + SLOT), "after {look} looks");
+        for turn in 0..4 {
+            assert!(deadlines.is_due(2 * SECOND + SLOT), "after {turn} turns");
             assert_eq!(deadlines.take_expired(2 * SECOND + SLOT, 10), []);
         }
         assert!(!deadlines.is_due(2 * SECOND + SLOT));
@@ -344,29 +344,29 @@ mod tests {
     #[test]
     fn keepalives_cause_no_scan_of_all_leases() {
         const LEASES: i64 = 100_000;
-        const HEARD_IN_A_SECOND: i64 = LEASES / 20;
+        const RENEWALS_PER_SECOND: i64 = LEASES / 20;
         let mut deadlines = Deadlines::default();
         for id in 1..=LEASES {
             // The grants are spread over 20 s, each with a TTL of 60 s.
-            deadlines.granted(LeaseId(id), 60_000, (id / HEARD_IN_A_SECOND).cast_unsigned() * SECOND);
+            deadlines.granted(LeaseId(id), 60_000, (id / RENEWALS_PER_SECOND).cast_unsigned() * SECOND);
         }
         let mut expired = Vec::new();
         let mut slots = 0;
         for second in 20..200u64 {
-            let first = (second.cast_signed() % 20) * HEARD_IN_A_SECOND + 1;
-            for id in first..first + HEARD_IN_A_SECOND {
+            let first = (second.cast_signed() % 20) * RENEWALS_PER_SECOND + 1;
+            for id in first..first + RENEWALS_PER_SECOND {
                 // Lease 77 is never renewed.
                 assert!(id == 77 || deadlines.renew(LeaseId(id), second * SECOND));
             }
-            for look in 0..25 {
-                expired.extend(deadlines.take_expired(second * SECOND + look * 40 * MILLISECOND, 10));
+            for turn in 0..25 {
+                expired.extend(deadlines.take_expired(second * SECOND + turn * 40 * MILLISECOND, 10));
                 slots += 1;
             }
         }
         assert_eq!(expired, [LeaseId(77)]);
         let times = 200 / 60;
-        assert!(deadlines.looks <= times * LEASES.cast_unsigned(), "{} looks in {slots} turns", deadlines.looks);
-        assert!(deadlines.looks >= LEASES.cast_unsigned(), "each lease was checked");
+        assert!(deadlines.checks <= times * LEASES.cast_unsigned(), "{} checks in {slots} turns", deadlines.checks);
+        assert!(deadlines.checks >= LEASES.cast_unsigned(), "each lease was checked");
     }
 
     #[test]

@@ -9,6 +9,7 @@ use self::quota::QuotaWarnings;
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::{Failure, Now, Reason};
+
 /// How often the figures in the status are renewed while nothing else changes, in nanoseconds.
 const STATUS_EVERY: u64 = 100 * crate::clock::MILLISECOND;
 

@@ -25,12 +25,12 @@ impl QuotaState {
     fn update(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
         let soft = limits.quota_soft_bytes;
         let hard = limits.quota_hard_bytes;
-        let left = |mark: u64| bytes < mark - mark / 32;
+        let is_well_below = |mark: u64| bytes < mark - mark / 32;
         let now = match *self {
             _ if bytes >= hard => QuotaState::Full,
-            QuotaState::Full if !left(hard) => QuotaState::Full,
+            QuotaState::Full if !is_well_below(hard) => QuotaState::Full,
             _ if bytes >= soft => QuotaState::AboveSoft,
-            QuotaState::AboveSoft | QuotaState::Full if !left(soft) => QuotaState::AboveSoft,
+            QuotaState::AboveSoft | QuotaState::Full if !is_well_below(soft) => QuotaState::AboveSoft,
             _ => QuotaState::BelowSoft,
         };
         if now == *self {

@@ -47,7 +47,7 @@ use crate::{Failure, NumberMap, Reason, RequestTrace, StreamId};
 /// - A request without a response is never sent again if deciding it twice could matter.
 #[derive(Clone, Debug)]
 pub(in crate::member) struct Forwarder {
-    asked: Numbered<PendingRequest>,
+    pending: Numbered<PendingRequest>,
     /// The numbers of the requests that are ready to be sent. They are sorted, so that streams keep their order.
     unsent: BTreeSet<u64>,
     /// Requests wait here before they are `unsent`.
@@ -102,7 +102,7 @@ impl Forwarder {
     /// `first_number` must lie above every number this member used before a restart.
     pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Forwarder {
         Forwarder {
-            asked: Numbered::default(),
+            pending: Numbered::default(),
             unsent: BTreeSet::new(),
             window: Window::new(window_bytes),
             streams: NumberMap::default(),
@@ -138,7 +138,7 @@ impl Forwarder {
         }
         if leader_request == LeaderRequest::Barrier
             && let Some(last) = self.unsent.last()
-            && let Some(shared) = self.asked.get_mut(*last)
+            && let Some(shared) = self.pending.get_mut(*last)
             && shared.leader_request == LeaderRequest::Barrier
         {
             shared.joined.push(tag);
@@ -192,35 +192,35 @@ impl Forwarder {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, mut asked: PendingRequest) {
+    fn add(&mut self, mut pending: PendingRequest) {
         let number = self.next_number;
-        asked.trace.number = number;
+        pending.trace.number = number;
         self.next_number += 1;
-        if self.window.enter(number, &asked.leader_request, asked.is_urgent) {
+        if self.window.enter(number, &pending.leader_request, pending.is_urgent) {
             self.unsent.insert(number);
         }
-        if asked.stream != StreamId::NONE {
-            debug_assert!(!self.broken.contains(&asked.stream), "no request follows a lost one in its stream");
-            self.streams.entry(asked.stream).or_default().push_back(number);
+        if pending.stream != StreamId::NONE {
+            debug_assert!(!self.broken.contains(&pending.stream), "no request follows a lost one in its stream");
+            self.streams.entry(pending.stream).or_default().push_back(number);
         }
-        self.asked.push(number, asked);
+        self.pending.push(number, pending);
     }
 
     fn remove(&mut self, number: u64) -> Option<PendingRequest> {
-        let asked = self.asked.remove(number)?;
-        self.window.leave(number, &asked.leader_request, &mut self.unsent);
+        let pending = self.pending.remove(number)?;
+        self.window.leave(number, &pending.leader_request, &mut self.unsent);
         self.doubts.remove(number);
-        if let Some(numbers) = self.streams.get_mut(&asked.stream) {
+        if let Some(numbers) = self.streams.get_mut(&pending.stream) {
             if numbers.pop_front_if(|first| *first == number).is_none()
                 && let Ok(position) = numbers.binary_search(&number)
             {
                 numbers.remove(position);
             }
             if numbers.is_empty() {
-                self.streams.remove(&asked.stream);
+                self.streams.remove(&pending.stream);
             }
         }
-        Some(asked)
+        Some(pending)
     }
 
     /// Queues a sent request again.
@@ -230,39 +230,39 @@ impl Forwarder {
     /// barrier since.
     fn put_back(&mut self, number: u64) {
         self.doubts.remove(number);
-        let Some(asked) = self.asked.get_mut(number) else { return };
-        asked.trace.sent = None;
-        if asked.leader_request.is_decision() {
+        let Some(pending) = self.pending.get_mut(number) else { return };
+        pending.trace.sent = None;
+        if pending.leader_request.is_decision() {
             self.unsent.insert(number);
         } else if !self.unsent.contains(&number) {
-            let asked = self.remove(number).expect("the request was just found");
-            self.add(asked);
+            let pending = self.remove(number).expect("the request was just found");
+            self.add(pending);
         }
     }
 
     /// Whether this request was sent and has no response yet.
     pub(super) fn awaits(&self, number: u64) -> bool {
-        self.asked.get(number).is_some() && self.was_sent(number)
+        self.pending.get(number).is_some() && self.was_sent(number)
     }
 
     fn was_sent(&self, number: u64) -> bool {
         !self.unsent.contains(&number) && !self.window.holds(number)
     }
 
-    /// Takes the requests to send, in order, each with its number and its urgency. `elsewhere`: the leader is a peer.
-    pub(super) fn send(&mut self, elsewhere: bool) -> Vec<(u64, LeaderRequest, bool)> {
+    /// Takes the requests to send, in order, each with its number and its urgency. `is_remote`: the leader is a peer.
+    pub(super) fn send(&mut self, is_remote: bool) -> Vec<(u64, LeaderRequest, bool)> {
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
-            let asked = self.asked.get_mut(number).expect("an unsent request is pending");
-            if doubted.contains(&asked.stream) {
+            let pending = self.pending.get_mut(number).expect("an unsent request is pending");
+            if doubted.contains(&pending.stream) {
                 self.unsent.insert(number);
             } else {
-                asked.trace.sent = Some(self.tracer.now);
-                sent.push((number, asked.leader_request.clone(), asked.is_urgent));
+                pending.trace.sent = Some(self.tracer.now);
+                sent.push((number, pending.leader_request.clone(), pending.is_urgent));
             }
         }
-        if elsewhere {
+        if is_remote {
             self.forwarded += sent.len() as u64;
         }
         sent
@@ -275,8 +275,8 @@ impl Forwarder {
             return;
         }
         // An unknown number belongs to a request that has timed out or failed meanwhile.
-        let Some(mut asked) = self.remove(number) else { return };
-        asked.trace.responded = Some(self.tracer.now);
+        let Some(mut pending) = self.remove(number) else { return };
+        pending.trace.responded = Some(self.tracer.now);
         // The old leader's response is valid even if the request is already queued for a retry.
         self.unsent.remove(&number);
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
@@ -284,59 +284,61 @@ impl Forwarder {
             outcome => (outcome, Failure::NotApplied),
         };
         match outcome {
-            LeaderResponse::Decided { index, reply } => self.rest(index, applied, &asked, Ok(Answer::Decided(reply))),
-            LeaderResponse::Barrier { index } => self.rest(index, applied, &asked, Ok(Answer::Barrier)),
-            LeaderResponse::Lease { found } => self.rest(0, applied, &asked, Ok(Answer::Lease(found))),
-            LeaderResponse::Changed { index, member } => {
-                self.rest(index, applied, &asked, Ok(Answer::Changed { member }));
+            LeaderResponse::Decided { index, reply } => {
+                self.complete(index, applied, &pending, Ok(Answer::Decided(reply)))
             }
-            LeaderResponse::Led { by } => self.rest(0, applied, &asked, Ok(Answer::Led { by })),
-            LeaderResponse::Refused(refused) => self.rest(0, applied, &asked, Ok(Answer::Refused(refused))),
+            LeaderResponse::Barrier { index } => self.complete(index, applied, &pending, Ok(Answer::Barrier)),
+            LeaderResponse::Lease { found } => self.complete(0, applied, &pending, Ok(Answer::Lease(found))),
+            LeaderResponse::Changed { index, member } => {
+                self.complete(index, applied, &pending, Ok(Answer::Changed { member }));
+            }
+            LeaderResponse::Led { by } => self.complete(0, applied, &pending, Ok(Answer::Led { by })),
+            LeaderResponse::Refused(refused) => self.complete(0, applied, &pending, Ok(Answer::Refused(refused))),
             // The leader refused the request in its proper order, so the stream stays intact.
             LeaderResponse::OverQuota { index, bytes, limit } => {
                 self.failed += 1;
-                let refusal = failure(Reason::over_quota(&asked.leader_request, bytes, limit));
-                self.rest(index, applied, &asked, Err(refusal));
+                let refusal = failure(Reason::over_quota(&pending.leader_request, bytes, limit));
+                self.complete(index, applied, &pending, Err(refusal));
             }
             LeaderResponse::NoSpace { index, bytes_left, reserve_bytes } => {
                 self.failed += 1;
                 let refusal = failure(Reason::NoSpace { bytes_left, reserve_bytes });
-                self.rest(index, applied, &asked, Err(refusal));
+                self.complete(index, applied, &pending, Err(refusal));
             }
             LeaderResponse::Declined(Decline::UnknownProtocol(id)) => {
                 let protocol = crate::ProtocolName { id, name: None };
-                self.give_up(&asked, &Failure::NotApplied(Reason::UnknownProtocol(protocol)));
+                self.give_up(&pending, &Failure::NotApplied(Reason::UnknownProtocol(protocol)));
             }
             LeaderResponse::Declined(Decline::TooLarge { bytes, limit }) => {
-                self.give_up(&asked, &failure(Reason::ChangesTooMuch { bytes, limit }));
+                self.give_up(&pending, &failure(Reason::ChangesTooMuch { bytes, limit }));
             }
             LeaderResponse::Declined(Decline::StreamBroken) => {
-                self.give_up(&asked, &Failure::NotApplied(Reason::StreamBroken));
+                self.give_up(&pending, &Failure::NotApplied(Reason::StreamBroken));
             }
             LeaderResponse::Declined(Decline::Panicked) => {
                 self.failed += 1;
-                self.rest(0, applied, &asked, Err(failure(Reason::Panicked)));
+                self.complete(0, applied, &pending, Err(failure(Reason::Panicked)));
             }
             // No correct leader wraps these responses in `Unfinished`.
             LeaderResponse::Declined(Decline::NotLeader) | LeaderResponse::Unfinished(_) => {
-                self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
+                self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
             }
         }
-        self.prune_stream(asked.stream);
+        self.prune_stream(pending.stream);
     }
 
     /// Handles the loss of the leader or of its connection. Sent writes fail with an unknown outcome, unless they are
     /// in doubt. Barriers and lease requests are queued again.
     pub(in crate::member) fn leader_lost(&mut self) {
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let sent: Vec<u64> = self.asked.iter().map(|(number, _)| number).filter(is_sent).collect();
+        let sent: Vec<u64> = self.pending.iter().map(|(number, _)| number).filter(is_sent).collect();
         for number in sent {
             // The request may have failed already, with its stream.
-            let Some(asked) = self.asked.get(number) else { continue };
-            match asked.leader_request {
+            let Some(pending) = self.pending.get(number) else { continue };
+            match pending.leader_request {
                 LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade => {
-                    let asked = self.remove(number).expect("the request was just found");
-                    self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
+                    let pending = self.remove(number).expect("the request was just found");
+                    self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
                 }
                 // The requested transfer may be the cause of the loss. `led_by` checks the next leader.
                 LeaderRequest::Lead { .. } => {}
@@ -347,15 +349,15 @@ impl Forwarder {
 
     /// Completes the transfer requests that this new leader satisfies, and queues the other ones again.
     pub(in crate::member) fn led_by(&mut self, leader: NodeId) {
-        let is_transfer_done = |asked: &PendingRequest| match asked.leader_request {
+        let is_transfer_done = |pending: &PendingRequest| match pending.leader_request {
             LeaderRequest::Lead { to } => Some(to.is_none_or(|to| to == leader)),
             _ => None,
         };
-        let sent = self.asked.iter().filter(|(number, _)| !self.unsent.contains(number));
+        let sent = self.pending.iter().filter(|(number, _)| !self.unsent.contains(number));
         let transfers: Vec<(u64, bool)> =
-            sent.filter_map(|(number, asked)| Some((number, is_transfer_done(asked)?))).collect();
-        for (number, fulfilled) in transfers {
-            if fulfilled {
+            sent.filter_map(|(number, pending)| Some((number, is_transfer_done(pending)?))).collect();
+        for (number, is_done) in transfers {
+            if is_done {
                 self.handle_response(number, LeaderResponse::Led { by: leader }, 0);
             } else {
                 self.put_back(number);
@@ -366,19 +368,19 @@ impl Forwarder {
     /// Fails the requests that have timed out.
     pub(in crate::member) fn expire(&mut self, now: u64) {
         // Numbers are nearly in the order of deadlines: a renumbered request may fail a little late, but never early.
-        while let Some((number, asked)) = self.asked.first() {
-            if asked.deadline > now {
+        while let Some((number, pending)) = self.pending.first() {
+            if pending.deadline > now {
                 break;
             }
             let is_held = self.window.holds(number);
-            let asked = self.remove(number).expect("the request was just found");
-            let failure = match (self.unsent.remove(&number), &asked.leader_request) {
+            let pending = self.remove(number).expect("the request was just found");
+            let failure = match (self.unsent.remove(&number), &pending.leader_request) {
                 _ if is_held => Failure::NotApplied(self.timed_out()),
                 (true, _) => Failure::NotApplied(Reason::NoLeader),
                 (false, LeaderRequest::Barrier | LeaderRequest::Lease { .. }) => Failure::NotApplied(self.timed_out()),
                 (false, _) => Failure::Unknown(self.timed_out()),
             };
-            self.give_up(&asked, &failure);
+            self.give_up(&pending, &failure);
         }
         self.expire_doubts(now);
         self.expire_unapplied(now);
@@ -433,9 +435,9 @@ impl Forwarder {
     pub(in crate::member) fn stop(&mut self, reason: &Reason) {
         self.stopped = Some(reason.clone());
         self.streams.clear();
-        for (number, asked) in std::mem::take(&mut self.asked).into_items() {
+        for (number, pending) in std::mem::take(&mut self.pending).into_items() {
             let failure = if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(reason.clone());
-            self.give_up(&asked, &failure);
+            self.give_up(&pending, &failure);
         }
         self.unsent.clear();
         self.window.clear();
@@ -479,45 +481,45 @@ impl Forwarder {
     }
 
     /// Answers a request now if `index` is applied, or else keeps the answer until then.
-    fn rest(&mut self, index: u64, applied: u64, asked: &PendingRequest, answer: Result<Answer, Failure>) {
-        let trace = RequestTrace { index, ..asked.trace };
+    fn complete(&mut self, index: u64, applied: u64, pending: &PendingRequest, answer: Result<Answer, Failure>) {
+        let trace = RequestTrace { index, ..pending.trace };
         // The last request gets the answer itself: the first clone of a reply allocates.
-        let count = usize::from(asked.tag.is_some()) + asked.joined.len();
-        let answers = asked.tags().zip(std::iter::repeat_n(answer, count));
+        let count = usize::from(pending.tag.is_some()) + pending.joined.len();
+        let answers = pending.tags().zip(std::iter::repeat_n(answer, count));
         if index <= applied {
             self.answers.extend(answers);
-            self.tracer.finish(asked.tags(), trace);
+            self.tracer.finish(pending.tags(), trace);
         } else {
-            let awaiting_apply = |(tag, answer)| AwaitingApply { tag, answer, deadline: asked.deadline, trace };
+            let awaiting_apply = |(tag, answer)| AwaitingApply { tag, answer, deadline: pending.deadline, trace };
             self.unapplied.entry(index).or_default().extend(answers.map(awaiting_apply));
         }
     }
 
     /// Fails a removed request, and breaks its stream.
-    fn give_up(&mut self, asked: &PendingRequest, failure: &Failure) {
-        self.tracer.finish(asked.tags(), asked.trace);
-        for tag in asked.tags() {
+    fn give_up(&mut self, pending: &PendingRequest, failure: &Failure) {
+        self.tracer.finish(pending.tags(), pending.trace);
+        for tag in pending.tags() {
             self.fail(tag, failure.clone());
         }
-        if asked.stream != StreamId::NONE {
+        if pending.stream != StreamId::NONE {
             // `mark_stream_broken` may have marked the stream already, but it leaves the earlier requests pending.
-            self.broken.insert(asked.stream);
-            self.break_stream(asked.stream);
+            self.broken.insert(pending.stream);
+            self.break_stream(pending.stream);
         }
-        self.prune_stream(asked.stream);
+        self.prune_stream(pending.stream);
     }
 
     /// Fails all pending requests of a stream.
     fn break_stream(&mut self, stream: StreamId) {
         for number in self.streams.remove(&stream).unwrap_or_default() {
-            let asked = self.asked.remove(number).expect("streams list only pending requests");
+            let pending = self.pending.remove(number).expect("streams list only pending requests");
             self.doubts.remove(number);
             let failure =
                 if self.was_sent(number) { Failure::Unknown } else { Failure::NotApplied }(Reason::StreamBroken);
-            self.window.leave(number, &asked.leader_request, &mut self.unsent);
+            self.window.leave(number, &pending.leader_request, &mut self.unsent);
             self.unsent.remove(&number);
-            self.tracer.finish(asked.tags(), asked.trace);
-            for tag in asked.tags() {
+            self.tracer.finish(pending.tags(), pending.trace);
+            for tag in pending.tags() {
                 self.fail(tag, failure.clone());
             }
         }
@@ -535,8 +537,8 @@ impl Forwarder {
             self.give_up_doubts();
         }
         let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let is_decision = |asked: &PendingRequest| matches!(asked.leader_request, LeaderRequest::Decide { .. });
-        let sent = self.asked.iter().filter(|(number, asked)| is_sent(number) && is_decision(asked));
+        let is_decision = |pending: &PendingRequest| matches!(pending.leader_request, LeaderRequest::Decide { .. });
+        let sent = self.pending.iter().filter(|(number, pending)| is_sent(number) && is_decision(pending));
         let sent: Vec<u64> = sent.map(|(number, _)| number).collect();
         let doubted = former.is_some() && !sent.is_empty();
         if doubted {
@@ -547,10 +549,10 @@ impl Forwarder {
         doubted.then(|| self.probe(false))
     }
 
-    fn probe(&mut self, another_was_answered: bool) -> u64 {
+    fn probe(&mut self, is_second: bool) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
-        self.doubts.probe = Some((number, another_was_answered));
+        self.doubts.probe = Some((number, is_second));
         number
     }
 
@@ -584,15 +586,15 @@ impl Forwarder {
     fn give_up_doubts(&mut self) {
         for number in std::mem::take(&mut self.doubts).numbers.into_keys() {
             // The request may have failed already, with its stream.
-            if let Some(asked) = self.remove(number) {
-                self.give_up(&asked, &Failure::Unknown(Reason::LeaderLost));
+            if let Some(pending) = self.remove(number) {
+                self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
             }
         }
     }
 
     /// The streams with a request in doubt. Their other requests stay unsent, so that none overtakes that request.
     fn doubted_streams(&self) -> BTreeSet<StreamId> {
-        let asked = self.doubts.numbers.keys().filter_map(|number| self.asked.get(*number));
-        asked.map(|asked| asked.stream).filter(|stream| *stream != StreamId::NONE).collect()
+        let pending = self.doubts.numbers.keys().filter_map(|number| self.pending.get(*number));
+        pending.map(|pending| pending.stream).filter(|stream| *stream != StreamId::NONE).collect()
     }
 }

@@ -16,7 +16,7 @@ const WORST_SPAN: u64 = 30_000 * MILLISECOND;
 const PING_EVERY: u64 = 1_000 * MILLISECOND;
 /// The time after which an unanswered ping is repeated. The peer may have received the ping before its own connection
 /// was ready, and then sent no response.
-const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
+const PING_RETRY: u64 = 5_000 * MILLISECOND;
 /// The age beyond which a round trip is no longer reported.
 const ROUND_TRIP_AGE_MAX: u64 = 10_000 * MILLISECOND;
 
@@ -78,7 +78,7 @@ pub(super) struct RoundTrips {
     due: u64,
     last_number: u64,
     /// Pings that were not answered yet.
-    asked: BTreeMap<NodeId, PendingPing>,
+    pending: BTreeMap<NodeId, PendingPing>,
     /// The newest round trip, and when it ended.
     newest: BTreeMap<NodeId, (u64, u64)>,
     /// All round trips to each peer.
@@ -107,29 +107,29 @@ impl RoundTrips {
     }
 
     /// Makes the next round due at once, for a newly connected peer.
-    pub(super) fn ask_soon(&mut self) {
+    pub(super) fn ping_soon(&mut self) {
         self.due = 0;
     }
 
     /// Returns whether to ping this connected peer, and records the ping if so. An unanswered ping blocks the next one
-    /// for [`ASK_AGAIN`].
-    pub(super) fn ask(&mut self, peer: NodeId, number: u64, now: Now) -> bool {
+    /// for [`PING_RETRY`].
+    pub(super) fn start_ping(&mut self, peer: NodeId, number: u64, now: Now) -> bool {
         let at = now.nanoseconds;
-        let waiting = self.asked.get(&peer).copied();
-        if waiting.is_some_and(|asked| at.saturating_sub(asked.at) < ASK_AGAIN) {
+        let waiting = self.pending.get(&peer).copied();
+        if waiting.is_some_and(|ping| at.saturating_sub(ping.at) < PING_RETRY) {
             return false;
         }
-        let since = waiting.map_or(at, |asked| asked.since);
-        self.asked.insert(peer, PendingPing { number, at, since });
+        let since = waiting.map_or(at, |ping| ping.since);
+        self.pending.insert(peer, PendingPing { number, at, since });
         true
     }
 
     /// A peer answered the ping of this number.
     pub(super) fn answered(&mut self, peer: NodeId, number: u64, now: Now) {
-        let Some(&asked) = self.asked.get(&peer) else { return };
-        if asked.number == number {
-            self.asked.remove(&peer);
-            let took = now.nanoseconds.saturating_sub(asked.at);
+        let Some(&ping) = self.pending.get(&peer) else { return };
+        if ping.number == number {
+            self.pending.remove(&peer);
+            let took = now.nanoseconds.saturating_sub(ping.at);
             self.newest.insert(peer, (took, now.nanoseconds));
             self.all.entry(peer).or_default().note(took);
         }
@@ -137,7 +137,7 @@ impl RoundTrips {
 
     /// Forgets the pending ping of a peer whose connection was lost.
     pub(super) fn lost(&mut self, peer: NodeId) {
-        self.asked.remove(&peer);
+        self.pending.remove(&peer);
     }
 
     /// All round trips to this peer.
@@ -153,7 +153,7 @@ impl RoundTrips {
 
     /// The age of the oldest unanswered ping to this peer, in microseconds.
     pub(super) fn unanswered(&self, peer: NodeId, now: Now) -> Option<u64> {
-        self.asked.get(&peer).map(|asked| microseconds(now.nanoseconds.saturating_sub(asked.since)))
+        self.pending.get(&peer).map(|ping| microseconds(now.nanoseconds.saturating_sub(ping.since)))
     }
 }
 
@@ -169,15 +169,15 @@ mod tests {
     fn a_peer_whose_answer_is_lost_is_asked_again_after_a_while() {
         let peer = NodeId(2);
         let mut round_trips = RoundTrips::default();
-        let mut asked = Vec::new();
+        let mut pings = Vec::new();
         let at = |second: u64| Now { nanoseconds: second * 1_000 * MILLISECOND, unix_milliseconds: 0 };
         for second in 1..12 {
             let number = round_trips.due(at(second)).expect("a ping is due every second");
-            if round_trips.ask(peer, number, at(second)) {
-                asked.push((second, number));
+            if round_trips.start_ping(peer, number, at(second)) {
+                pings.push((second, number));
             }
         }
-        assert_eq!(asked, [(1, 1), (6, 6), (11, 11)]);
+        assert_eq!(pings, [(1, 1), (6, 6), (11, 11)]);
         assert_eq!(round_trips.unanswered(peer, at(12)), Some(11_000_000), "measured from the first ping");
         // Only the response to the newest ping counts, measured from that ping.
         round_trips.answered(peer, 6, at(12));

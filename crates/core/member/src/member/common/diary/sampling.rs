@@ -37,15 +37,15 @@ impl DiarySampler {
         series.count.is_power_of_two().then_some(series.count)
     }
 
-    /// Restarts the series of the kinds that `begins_anew` selects.
-    pub(super) fn forget(&mut self, begins_anew: impl Fn(DiaryKind) -> bool) {
-        self.series.retain(|&(kind, _), _| !begins_anew(kind));
+    /// Restarts the series of the kinds that `restarts` selects.
+    pub(super) fn forget(&mut self, restarts: impl Fn(DiaryKind) -> bool) {
+        self.series.retain(|&(kind, _), _| !restarts(kind));
     }
 }
 
 /// The text without its numbers; names keep their digits.
 fn series_key(text: &str) -> String {
-    let without =
+    let mask_number =
         |word: &str| if word.starts_with(|first: char| first.is_ascii_digit()) { "#".into() } else { word.to_owned() };
-    text.split(' ').map(without).collect::<Vec<String>>().join(" ")
+    text.split(' ').map(mask_number).collect::<Vec<String>>().join(" ")
 }

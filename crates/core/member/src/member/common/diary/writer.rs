@@ -38,7 +38,9 @@ pub(in crate::member) struct DiaryWriter {
     /// The last entry of the log at the member's start.
     log_end: raft::LogId,
     changes: VecDeque<RoleChange>,
+    /// When each peer's last message arrived.
     heard: BTreeMap<NodeId, u64>,
+    /// When the connection to each peer last broke.
     lost: BTreeMap<NodeId, u64>,
     /// The peers whose lost connection has no diary entry yet.
     unreported_losses: BTreeSet<NodeId>,
@@ -114,7 +116,7 @@ impl DiaryWriter {
     /// Records a new connection to this peer.
     pub(in crate::member) fn connected(&mut self, peer: NodeId) {
         self.connected.insert(peer);
-        self.round_trips.ask_soon();
+        self.round_trips.ping_soon();
         let facts = Facts { peer: Some(self.name(peer)), ..Facts::default() };
         self.write(DiaryKind::Connected, format!("is connected to {}", self.name(peer)), facts);
     }
@@ -147,8 +149,8 @@ impl DiaryWriter {
     pub(in crate::member) fn pings(&mut self) -> Vec<(NodeId, PeerMessage)> {
         let Some(number) = self.round_trips.due(self.now) else { return Vec::new() };
         let connected = self.connected.iter().copied();
-        let asked = connected.filter(|&peer| self.round_trips.ask(peer, number, self.now));
-        asked.map(|peer| (peer, PeerMessage::Ping { number })).collect()
+        let pinged = connected.filter(|&peer| self.round_trips.start_ping(peer, number, self.now));
+        pinged.map(|peer| (peer, PeerMessage::Ping { number })).collect()
     }
 
     /// A peer answered a ping.
@@ -219,7 +221,7 @@ impl DiaryWriter {
     }
 
     fn write(&mut self, kind: DiaryKind, mut text: String, mut facts: Facts) {
-        if comes_in_series(kind) {
+        if is_sampled(kind) {
             match self.repeats.count(kind, &text, self.now) {
                 None => return,
                 Some(1) => {}
@@ -229,7 +231,7 @@ impl DiaryWriter {
                 }
             }
         }
-        if asks_for_conditions(kind) {
+        if includes_latencies(kind) {
             facts.disk = self.disk.facts(self.now);
             facts.peers = self.peers();
         }
@@ -376,22 +378,22 @@ impl DiaryWriter {
 }
 
 /// Whether entries of this kind can repeat for hours, and are therefore sampled: see [`DiarySampler`].
-fn comes_in_series(kind: DiaryKind) -> bool {
+fn is_sampled(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
-    is_of_elections(kind)
+    is_election_kind(kind)
         || matches!(kind, Kind::Connected | Kind::ConnectionLost | Kind::Disk | Kind::Snapshot | Kind::Unsound)
         || matches!(kind, Kind::ExpiryStorm | Kind::Transfer | Kind::TransferFailed)
 }
 
 /// Kinds whose series end with a new leader.
-fn is_of_elections(kind: DiaryKind) -> bool {
+fn is_election_kind(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     matches!(kind, Kind::Campaign | Kind::Tally | Kind::PreVoteFailed | Kind::ElectionFailed | Kind::Follower)
         || matches!(kind, Kind::Vote | Kind::Refusal)
 }
 
 /// Whether entries of this kind include the latencies of the disk and the peers.
-fn asks_for_conditions(kind: DiaryKind) -> bool {
+fn includes_latencies(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     matches!(kind, Kind::Campaign | Kind::PreVoteFailed | Kind::ElectionFailed | Kind::Leader | Kind::StepDown)
         || matches!(kind, Kind::Transfer | Kind::TransferFailed | Kind::Disk | Kind::Paused)

@@ -2,7 +2,7 @@
 
 use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, TransferCause, Trigger, VoteRefusal};
 
-use super::{DiaryWriter, is_of_elections, role_of};
+use super::{DiaryWriter, is_election_kind, role_of};
 use crate::DiaryKind;
 use crate::diary::{DiaryCause, Facts};
 use crate::member::common::diary::text::{describe_log_id, election_kind, tally_end, transfer};
@@ -14,7 +14,7 @@ impl DiaryWriter {
             RaftEvent::RoleChanged(soft_state) => self.role_changed(soft_state),
             RaftEvent::Granted { kind, to, term } => {
                 let text = format!("grants {} its {} for term {}", self.name(*to), election_kind(*kind), term.0);
-                self.of_peer(DiaryKind::Vote, *to, text);
+                self.write_about_peer(DiaryKind::Vote, *to, text);
             }
             RaftEvent::Refused { kind, to, term, why } => self.refused(*kind, *to, term.0, *why),
             RaftEvent::Tallied { kind, term, end, granted, refused, silent } => {
@@ -63,14 +63,14 @@ impl DiaryWriter {
                 let needs = "which is too far behind for the log";
                 let text =
                     format!("sends a snapshot to {}, {needs}: its log ends with entry {}", self.name(*by), matched.0);
-                self.of_peer(DiaryKind::Snapshot, *by, text);
+                self.write_about_peer(DiaryKind::Snapshot, *by, text);
             }
             RaftEvent::SnapshotInstalled(last) => {
                 self.note(DiaryKind::Snapshot, format!("installed a snapshot of {}", describe_log_id(*last)));
             }
             RaftEvent::InvalidMessage { from } => {
                 let text = format!("ignored an invalid message of {}", self.name(*from));
-                self.of_peer(DiaryKind::Unsound, *from, text);
+                self.write_about_peer(DiaryKind::Unsound, *from, text);
             }
             RaftEvent::Repaired(lost) => {
                 let text = format!("recovered the lost entries up to {}", describe_log_id(*lost));
@@ -79,7 +79,7 @@ impl DiaryWriter {
         }
     }
 
-    fn of_peer(&mut self, kind: DiaryKind, peer: NodeId, text: String) {
+    fn write_about_peer(&mut self, kind: DiaryKind, peer: NodeId, text: String) {
         let facts = Facts { peer: Some(self.name(peer)), ..Facts::default() };
         self.write(kind, text, facts);
     }
@@ -96,14 +96,14 @@ impl DiaryWriter {
         facts.cause = Some(typed_cause(&soft_state.cause));
         facts.role = Some(role_of(soft_state.role).name().to_owned());
         facts.leader = soft_state.leader.map(|leader| self.name(leader));
-        let led = std::mem::replace(&mut self.role, soft_state.role) == raft::Role::Leader;
+        let was_leader = std::mem::replace(&mut self.role, soft_state.role) == raft::Role::Leader;
         self.term = soft_state.term.0;
         if self.leader != soft_state.leader && soft_state.leader.is_some() {
-            self.repeats.forget(is_of_elections);
+            self.repeats.forget(is_election_kind);
         }
         self.leader = soft_state.leader;
         self.remember(soft_state, because.clone());
-        let (kind, text) = self.describe_role(soft_state, led, &because);
+        let (kind, text) = self.describe_role(soft_state, was_leader, &because);
         // The entry about the failed vote already covers this change, in more detail.
         let is_reported =
             matches!(soft_state.cause, Cause::PreVoteFailed | Cause::ElectionLost) && self.tally.is_some();
@@ -116,7 +116,7 @@ impl DiaryWriter {
         }
     }
 
-    fn describe_role(&self, soft_state: &SoftState, led: bool, because: &str) -> (DiaryKind, String) {
+    fn describe_role(&self, soft_state: &SoftState, was_leader: bool, because: &str) -> (DiaryKind, String) {
         let term = soft_state.term.0;
         let role = role_of(soft_state.role).name();
         match (soft_state.role, soft_state.leader) {
@@ -133,7 +133,7 @@ impl DiaryWriter {
             (raft::Role::Candidate, _) => {
                 (DiaryKind::Campaign, format!("starts an election in term {term}: {because}"))
             }
-            _ if led => (DiaryKind::StepDown, format!("lost leadership, term {term}: {because}")),
+            _ if was_leader => (DiaryKind::StepDown, format!("lost leadership, term {term}: {because}")),
             (_, Some(leader)) => {
                 let follows = format!("follows {} in term {term}", self.name(leader));
                 match soft_state.cause {
