@@ -20,7 +20,8 @@ const TERM_STARTS_MAX: usize = 256;
 /// Checks peers' input against the newest committed entry, which every later leader must have.
 #[derive(Default)]
 pub(super) struct CommitGuard {
-    /// The newest entry that was committed in its own term. A leader that is merely stale may lack other entries.
+    /// The newest entry that was committed in its own term. An entry that was committed in a later term proves
+    /// nothing, because the leader of a term in between may lack it.
     committed: LogId,
     conflict: Option<DataLoss>,
     /// The *term starts*: the first committed entry of each term, oldest first. They outlast log compaction, so that

@@ -250,7 +250,7 @@ impl Member {
             let waits = waits || self.consensus.conflict().is_some();
             let passes = campaigns
                 && (waits
-                    || self.repair.state.lets_pass()
+                    || self.repair.state.skips_campaign()
                     || self.storage.space.lets_others_campaign(&self.environment, &self.consensus, &self.connections));
             if !passes {
                 if campaigns {

@@ -1,5 +1,7 @@
 //! [`Member`], which owns the other rooms and passes events and effects between them.
 //!
+//! A *room* is a module of the member that owns its data. A *turn* is one iteration of the event loop.
+//!
 //! - [`events`] passes each event to the rooms that it concerns.
 //! - [`turn`] runs the rooms in order at the end of a turn, and collects their effects.
 //! - [`raft_effects`] handles Raft's output, such as role changes and committed entries.
@@ -111,12 +113,12 @@ impl Member {
         let keeps_leases =
             self.leader.active().map_or(self.machine.state().lease_count() > 0, LeaderState::keeps_leases);
         let clock_deadline = if keeps_leases { self.environment.clock.look_again_at() } else { u64::MAX };
-        let entry = self.leader.gathers_until().unwrap_or(u64::MAX);
+        let next_entry_at = self.leader.gathers_until().unwrap_or(u64::MAX);
         self.consensus
             .next_timer()
             .min(self.upkeep_at)
             .min(clock_deadline)
-            .min(entry)
+            .min(next_entry_at)
             .min(self.cluster.state.retires_at())
     }
 

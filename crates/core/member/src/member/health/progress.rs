@@ -64,8 +64,8 @@ impl Progress {
         }
     }
 
-    /// Restarts the measurements after a change of term or leader. A new leader counts its election, unless that was
-    /// planned.
+    /// Restarts the measurements after a change of term or leader. A new leader counts its election, unless that was a
+    /// transfer or it is the only voter.
     pub(in crate::member) fn restart_progress(&mut self, environment: &Environment, consensus: &Consensus) {
         let awake = environment.clock.awake();
         let leads = consensus.soft_state().role == Role::Leader;

@@ -28,6 +28,7 @@ use crate::member::leases::ages::LeaseAges;
 use crate::member::leases::checkpoints::Checkpoints;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Context, Expiry, LeaseRenewal, Limits, Now, Protocol, ProtocolId};
+
 /// A deletion of at most this many turns blocks the other protocols instead of reserving revisions.
 const SHORT_DELETION_TURNS: u64 = 8;
 

@@ -30,6 +30,7 @@ pub(in crate::member) struct DecisionContext<'a> {
     /// The shortest wait for a follower that applies an announced delta, in nanoseconds.
     pub(super) timeout: u64,
     pub(super) now: Now,
+    /// The time on the clock that excludes this process's pauses, in nanoseconds.
     pub(super) awake: u64,
     pub(super) random: &'a mut Random,
 }

@@ -133,13 +133,13 @@ impl Decider {
     /// lease that now has a TTL of zero but still has rows: later steps delete those.
     pub(super) fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
         let delta = delta?;
-        let mut timeless = None;
+        let mut without_ttl = None;
         let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
         for edit in decoded.edits() {
             match edit.expect("a delta that was just encoded is well formed") {
                 Edit::Grant { lease, ttl_milliseconds, .. } => {
                     self.deadlines.granted(lease, ttl_milliseconds, awake);
-                    timeless = Some(lease).filter(|_| ttl_milliseconds == 0);
+                    without_ttl = Some(lease).filter(|_| ttl_milliseconds == 0);
                 }
                 Edit::Revoke { lease } => {
                     self.deadlines.forget(lease);
@@ -149,7 +149,7 @@ impl Decider {
             }
         }
         self.working.push(delta);
-        timeless.filter(|&lease| self.working.state().lease_row_count(lease) > 0)
+        without_ttl.filter(|&lease| self.working.state().lease_row_count(lease) > 0)
     }
 
     /// Puts the sealed entry in flight, after Raft has appended it at `index`.

@@ -19,8 +19,8 @@ impl HistoryBound {
     /// The interval between checks of the history's age, in nanoseconds.
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
-    /// Compacts each oversized history to half its limit, and drops revisions that are too old. The disks of all voters
-    /// have room for `disk_bytes` of history.
+    /// Compacts each oversized history to half its limit, and drops revisions that are too old. `disk_bytes` is the
+    /// size of history that fits the disks of all voters.
     pub(super) fn bound_history(
         &mut self,
         decider: &mut Decider,
@@ -48,9 +48,9 @@ impl HistoryBound {
             // Watchers read changes from committed states, so compaction stops at the committed revision.
             let due = outgrown(history, bytes, limits).max(too_old).map(|due| due.min(context.committed.revision()));
             // A large deletion frees no space while its revision is the compaction point.
-            let is_in_the_way =
+            let holds_deleted_rows =
                 context.low_space.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
-            Some((table, due.max(is_in_the_way.then(|| state.compacted_of(table) + 1))?))
+            Some((table, due.max(holds_deleted_rows.then(|| state.compacted_of(table) + 1))?))
         };
         let due: Vec<_> = state.histories().filter_map(until).collect();
         let Some(newest) = due.iter().map(|(_, revision)| *revision).max() else { return };

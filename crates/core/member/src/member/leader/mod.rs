@@ -77,7 +77,7 @@ pub(super) struct Leader {
     /// When waiting requests get their shared entry unless a commit comes first, in nanoseconds.
     gathers_until: Option<u64>,
     stats: Stats,
-    /// Only the counters of a leader's work are used.
+    /// The counts of this member's work as leader. The other fields of [`Counters`] stay zero.
     counters: Counters,
     /// Bytes of the log that were applied to new working states.
     replayed: u64,

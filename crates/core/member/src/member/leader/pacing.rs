@@ -85,7 +85,7 @@ mod tests {
         assert_eq!(paced(&mut pacing), [0, 2, 4]);
         commit(&mut pacing, 200, 1);
         commit(&mut pacing, 6_000, 40);
-        assert_eq!(paced(&mut pacing), [0], "slow commits under load are no distance");
+        assert_eq!(paced(&mut pacing), [0], "slow commits under load do not count as distance");
         commit(&mut pacing, 12_000, 40);
         assert_eq!(paced(&mut pacing).len(), 9, "the near member is gone");
     }

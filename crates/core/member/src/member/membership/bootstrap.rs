@@ -192,7 +192,8 @@ impl Bootstrap {
         machine: &StateMachine,
         membership_state: &MembershipState,
     ) -> Option<String> {
-        let is_wanted = |peer: &NodeId| !connections.is_connected(*peer) && is_known(environment, consensus, *peer);
+        let is_wanted =
+            |peer: &NodeId| !connections.is_connected(*peer) && is_refusal_relevant(environment, consensus, *peer);
         if let Some((peer, reason)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
             return Some(format!("{} refuses this member: {reason}", environment.diary.name(*peer)));
         }
@@ -231,7 +232,7 @@ impl Bootstrap {
 }
 
 /// Whether a peer's refusal is relevant: the peer is in the membership, or this member is not in it yet.
-fn is_known(environment: &Environment, consensus: &Consensus, peer: NodeId) -> bool {
+fn is_refusal_relevant(environment: &Environment, consensus: &Consensus, peer: NodeId) -> bool {
     let membership = consensus.raft().membership();
     membership.contains(peer) || !membership.contains(environment.options.id)
 }

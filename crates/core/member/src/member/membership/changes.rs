@@ -30,7 +30,7 @@ struct PendingChange {
 #[derive(Default)]
 pub(in crate::member) struct Changes {
     /// The requests that are under way in Raft, by their tags.
-    asked: BTreeMap<Tag, PendingChange>,
+    under_way: BTreeMap<Tag, PendingChange>,
     /// Changes that arrived while another one was under way, in order. Raft allows only one at a time. A refusal would
     /// surprise operators, because the bootstrap and address updates are changes too.
     waiting: VecDeque<(Requester, MembershipChange)>,
@@ -109,14 +109,14 @@ impl Changes {
     }
 
     fn track(&mut self, tag: Tag, pending: PendingChange) {
-        let previous = self.asked.insert(tag, pending);
+        let previous = self.under_way.insert(tag, pending);
         assert!(previous.is_none(), "each change has a new tag");
     }
 
     /// Finishes the change that a committed entry completes, if there is one.
     #[must_use]
     pub(in crate::member) fn change_committed(&mut self, committed: &Committed<Batch>) -> Option<Response> {
-        let pending = self.asked.remove(&committed.tag?)?;
+        let pending = self.under_way.remove(&committed.tag?)?;
         Some((pending.requester, LeaderResponse::Changed { index: committed.index.0, member: pending.subject? }))
     }
 
@@ -128,7 +128,7 @@ impl Changes {
     /// Finishes the change that Raft has refused. Returns `None` if `tag` belongs to no change.
     #[must_use]
     pub(in crate::member) fn change_refused(&mut self, tag: Tag, refusal: RaftRefusal) -> Option<Response> {
-        let pending = self.asked.remove(&tag)?;
+        let pending = self.under_way.remove(&tag)?;
         let outcome = match Refused::of(refusal) {
             Some(refused) => LeaderResponse::Refused(refused),
             // The refusal is temporary, so the requester retries with this leader or the next.
@@ -140,7 +140,7 @@ impl Changes {
     /// Finishes a leadership transfer. `by` is the new leader.
     #[must_use]
     pub(in crate::member) fn handed_over(&mut self, tag: Tag, by: NodeId) -> Option<Response> {
-        let pending = self.asked.remove(&tag)?;
+        let pending = self.under_way.remove(&tag)?;
         Some((pending.requester, LeaderResponse::Led { by }))
     }
 
@@ -166,7 +166,7 @@ impl Changes {
 
     /// Drops all requests. Their senders retry with the next leader, or report an unknown outcome.
     pub(super) fn leadership_ended(&mut self) {
-        self.asked.clear();
+        self.under_way.clear();
         self.waiting.clear();
         self.settled = false;
     }

@@ -8,7 +8,7 @@
 //! - All members have supported the next level for [`Limits::upgrade_settle`](crate::Limits::upgrade_settle).
 //!
 //! Until then, each member can be downgraded. A new ensemble needs no downgrade, so it begins at the highest level that
-//! all its founders support.
+//! all its *founders*, the initial members, support.
 //!
 //! Each rise brings all common tables into use, so that a quorum is enough for the first request of a protocol.
 

@@ -36,7 +36,7 @@ pub(in crate::member) struct Digests {
     own: VecDeque<(u64, u128)>,
     /// The leader's hashes for entries that are not applied here yet, by index.
     waiting: BTreeMap<u64, (NodeId, u128)>,
-    dispute: Option<HashMismatch>,
+    dispute: Option<Dispute>,
     /// The index and hash that this leader sent last.
     last_sent: (u64, u128),
     /// The time of the last digest, in nanoseconds.
@@ -46,7 +46,7 @@ pub(in crate::member) struct Digests {
 
 /// An entry after which members have different rows.
 #[derive(Clone, Debug)]
-struct HashMismatch {
+struct Dispute {
     index: u64,
     since: u64,
     own: u128,
@@ -73,7 +73,7 @@ pub(in crate::member) struct Divergence {
     pub(in crate::member) others: u128,
 }
 
-impl HashMismatch {
+impl Dispute {
     /// Counts the hashes of the voters. `id` is this member.
     fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
@@ -217,11 +217,11 @@ impl Digests {
         own: u128,
     ) -> HashCheck {
         let index = claim.index;
-        let recent = |dispute: &HashMismatch| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
+        let recent = |dispute: &Dispute| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
         let known = self.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
         if known.is_none() {
             let since = now.nanoseconds;
-            self.dispute = Some(HashMismatch { index, since, own, reported_hashes: BTreeMap::new() });
+            self.dispute = Some(Dispute { index, since, own, reported_hashes: BTreeMap::new() });
             for &peer in connections.connected() {
                 environment.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
             }
@@ -245,7 +245,7 @@ impl Digests {
                 HashCheck::Cleared
             }
             HashVerdict::Wrong(others) => {
-                let HashMismatch { index, own, .. } = *dispute;
+                let Dispute { index, own, .. } = *dispute;
                 self.dispute = None;
                 HashCheck::Diverged(Divergence { index, own, others })
             }
@@ -261,8 +261,8 @@ impl Digests {
         }
         let index = dispute.index;
         let own = dispute.own;
-        let leaders = consensus.soft_state().leader.and_then(|leader| dispute.reported_hashes.get(&leader));
-        if let Some(&others) = leaders.filter(|&&hash| hash != own) {
+        let leader_hash = consensus.soft_state().leader.and_then(|leader| dispute.reported_hashes.get(&leader));
+        if let Some(&others) = leader_hash.filter(|&&hash| hash != own) {
             HashCheck::Suspect(Divergence { index, own, others })
         } else {
             HashCheck::Nothing
@@ -313,7 +313,7 @@ mod tests {
 
     fn judged(own: u128, reported_hashes: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
         let reported_hashes = reported_hashes.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
-        let dispute = HashMismatch { index: 1, since: 0, own, reported_hashes };
+        let dispute = Dispute { index: 1, since: 0, own, reported_hashes };
         let voters = (1..=voters).map(NodeId).collect();
         dispute.judge(NodeId(1), Some(NodeId(leader)).filter(|&leader| leader != NodeId(1)), &voters)
     }
@@ -345,8 +345,8 @@ mod tests {
         let mut digests = Digests::default();
         digests.wait(3, NodeId(2), 33);
         for index in 1..=2 * REMEMBERED as u64 {
-            let reported_hashes = digests.applied(index, u128::from(index));
-            assert_eq!(reported_hashes, (index == 3).then_some((NodeId(2), 33)));
+            let leader_hash = digests.applied(index, u128::from(index));
+            assert_eq!(leader_hash, (index == 3).then_some((NodeId(2), 33)));
         }
         assert_eq!(digests.remembered(1), None);
         assert_eq!(digests.remembered(REMEMBERED as u64 + 1), Some(REMEMBERED as u128 + 1));

@@ -210,13 +210,13 @@ impl LogRepair {
     /// Reports the lost entries, once the peers have had time to connect and respond.
     fn note_stuck(&mut self, environment: &mut Environment, now: Now, first: Index, last: Index) {
         let LogRepair { stuck, known, .. } = self;
-        let (since, named) = stuck.get_or_insert((now.nanoseconds, None));
+        let (since, reported) = stuck.get_or_insert((now.nanoseconds, None));
         if now.nanoseconds < since.saturating_add(2 * INVENTORY_EVERY) {
             return;
         }
         let (first, last) = known.first_gap(first, last).unwrap_or((first.min(last), last));
         let loss = DataLoss::Unreadable { first: first.0, last: last.0 };
-        if named.replace(loss) != Some(loss) {
+        if reported.replace(loss) != Some(loss) {
             environment.diary.note(crate::DiaryKind::Damage, loss.to_string());
             environment.status_due = true;
         }
@@ -250,8 +250,8 @@ impl LogRepair {
                 if snapshot > Index::ZERO {
                     consensus.send_term_starts(environment, connections, from);
                 }
-                let answer = RepairMessage::Inventory(self.inventory(consensus, snapshot));
-                environment.effects.send.push((from, PeerMessage::Repair(answer)));
+                let response = RepairMessage::Inventory(self.inventory(consensus, snapshot));
+                environment.effects.send.push((from, PeerMessage::Repair(response)));
             }
             RepairMessage::Inventory(inventory) if consensus.raft().missing().is_some() => {
                 self.inventories.insert(from, inventory);

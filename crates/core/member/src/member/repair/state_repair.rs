@@ -45,7 +45,7 @@ const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
 /// The interval between leadership transfers during a repair, in nanoseconds. No peer may be ready to lead yet.
 const TRANSFER_INTERVAL: u64 = 100 * MILLISECOND;
 /// A member under repair still campaigns once in this number of election timeouts.
-const CAMPAIGN_AT: u32 = 8;
+const CAMPAIGN_EVERY: u32 = 8;
 
 /// The fatal error of a single voter that cannot repair itself.
 const NO_COPY: &str =
@@ -65,9 +65,9 @@ pub(in crate::member) struct StateRepair {
     /// The number of attempted leadership transfers since this member started.
     transfer_attempts: usize,
     /// The number of election timeouts during repairs.
-    passed: u32,
+    election_timeouts: u32,
     /// The number of completed repairs since this member started.
-    healed: u64,
+    completed: u64,
     /// The replacement state, while the log is replayed on it.
     received: Option<Received>,
     /// Whether entries for the replay are being read from the disk.
@@ -103,19 +103,19 @@ impl StateRepair {
             return None;
         }
         self.transfer_at = awake.saturating_add(TRANSFER_INTERVAL);
-        let turn = self.transfer_attempts.checked_sub(1).and_then(|turn| turn.checked_rem(others.len()));
+        let position = self.transfer_attempts.checked_sub(1).and_then(|position| position.checked_rem(others.len()));
         self.transfer_attempts += 1;
-        Some(turn.map(|turn| others[turn]))
+        Some(position.map(|position| others[position]))
     }
 
     /// Whether to skip an election timeout. Another member should lead, but none can win if this member's log is ahead.
     /// So this member campaigns late, replicates its log, and transfers the leadership.
-    pub(in crate::member) fn lets_pass(&mut self) -> bool {
+    pub(in crate::member) fn skips_campaign(&mut self) -> bool {
         if self.since.is_none() {
             return false;
         }
-        self.passed += 1;
-        !self.passed.is_multiple_of(CAMPAIGN_AT)
+        self.election_timeouts += 1;
+        !self.election_timeouts.is_multiple_of(CAMPAIGN_EVERY)
     }
 
     /// Whether the state is known to be wrong, and awaits its replacement.
@@ -123,8 +123,8 @@ impl StateRepair {
         self.since.is_some() && self.certain
     }
 
-    pub(in crate::member) fn healed(&self) -> u64 {
-        self.healed
+    pub(in crate::member) fn completed(&self) -> u64 {
+        self.completed
     }
 
     pub(in crate::member) fn replayed(&self) -> u64 {
@@ -284,8 +284,8 @@ impl StateRepair {
         let Some(leader) = consensus.soft_state().leader.filter(|leader| connections.is_connected(*leader)) else {
             return;
         };
-        let is_there = self.received.is_some();
-        if !self.replaces_state() || is_there || now.nanoseconds < self.ask_at {
+        let has_received = self.received.is_some();
+        if !self.replaces_state() || has_received || now.nanoseconds < self.ask_at {
             return;
         }
         self.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
@@ -398,7 +398,7 @@ impl StateRepair {
         let took = self.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
         environment.effects.discarded.extend(self.received.take().map(|received| received.state));
         self.certain = false;
-        self.healed += 1;
+        self.completed += 1;
         environment.diary.note(
             DiaryKind::Repaired,
             format!("state repaired after {took} ms from a snapshot of entry {taken_at}, serving again"),

@@ -58,7 +58,7 @@ pub(in crate::member) fn counters(
     requests: &Requests,
 ) -> Counters {
     Counters {
-        healed: repair.healed(),
+        healed: repair.completed(),
         digests: digests.compared(),
         barriers: requests.barriers(),
         forwarded: requests.forwarder.forwarded(),

@@ -132,8 +132,9 @@ impl CatchUp {
         let limit = environment.options.limits.catch_up_log_bytes;
         let is_too_much = *applied_bytes >= limit;
         // A transfer resumes after a broken connection.
-        let is_there = |id: &NodeId| connections.is_connected(*id) || transfers.is_sending_to(*id);
-        let needing: BTreeSet<NodeId> = self.followers.iter().copied().filter(|id| is_there(id) && lacks(id)).collect();
+        let is_reachable = |id: &NodeId| connections.is_connected(*id) || transfers.is_sending_to(*id);
+        let needing: BTreeSet<NodeId> =
+            self.followers.iter().copied().filter(|id| is_reachable(id) && lacks(id)).collect();
         let is_unsaved = backup.status().is_some_and(|backup| backup.reached < covered.last.index.0);
         let is_needed = !needing.is_empty() || (is_unsaved && *applied_bytes < BACKUP_LAG_BYTES);
         if is_needed && !is_too_much && !space.is_short() {

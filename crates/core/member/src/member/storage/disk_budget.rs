@@ -1,6 +1,6 @@
 //! The budget of a small disk: less history and earlier snapshots, so that only live data can fill the disk.
 //!
-//! In this file, a member's *room* is the size of its own files plus the free space. Three snapshots of the live data,
+//! In this file, a member's *available space* is its own files plus the free space. Three snapshots of the live data,
 //! the log's reserve and two segments come first. History and log share the *rest*. Every snapshot holds the history,
 //! so the leader keeps only as much as fits the smallest disk of a voter. `disk_space` handles a disk that fills up
 //! anyway.
@@ -20,7 +20,7 @@ use crate::member::peers::Connections;
 use crate::release::HISTORY_ROOM_VERSION;
 use crate::{DiaryKind, DiskUsage, Limits, PeerMessage};
 
-/// The number of recent measurements whose largest room counts. A file under deletion counts as neither used nor free,
+/// The number of recent measurements of which the largest counts. A file under deletion is neither used nor free,
 /// and one low measurement must not discard history permanently.
 const MEASUREMENTS: usize = 16;
 /// The history gets the rest divided by this number: three snapshots hold it, and the log grows while they are written.
@@ -36,7 +36,7 @@ const LAST_HISTORY_BYTES: u64 = 64 << 10;
 pub(in crate::member) struct Disks {
     usage: Option<DiskUsage>,
     budget: Budget,
-    /// The recent measurements of the room, in bytes, newest last.
+    /// The recent measurements of the available space, in bytes, newest last.
     measurements: VecDeque<u64>,
     /// [`Budget::history_bytes`] of the connected peers that have reported it.
     peers: BTreeMap<NodeId, u64>,
@@ -77,7 +77,7 @@ impl Budget {
         // More snapshots would free no segment, or would write large data again and again.
         let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
         let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
-        // The log keeps purged segments, so no snapshot gets their room.
+        // The log keeps purged segments, so no snapshot gets their space.
         let for_snapshots = usage.free_bytes.saturating_add(usage.snapshot_bytes);
         Budget {
             history_bytes: (rest.saturating_add(ample) / HISTORY_PART).max(least_history_bytes(limits)),

@@ -33,7 +33,7 @@ use crate::{DiaryKind, Now, PeerMessage, ShortageStatus};
 /// A new snapshot is due when the state has shrunk by its size divided by this number.
 const SHRUNK_BY: u64 = 8;
 /// A short member still campaigns once in this number of election timeouts, because the others may be unable to win.
-const CAMPAIGN_AT: u32 = 3;
+const CAMPAIGN_EVERY: u32 = 3;
 
 /// The smallest remaining reserve, for which the leader refuses requests that grow the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(in crate::member) struct Space {
     /// The size of the state when the shortage last scheduled a snapshot.
     saved_bytes: u64,
     /// The number of election timeouts at which this member considered yielding during the shortage.
-    passed: u32,
+    election_timeouts: u32,
 }
 
 impl Space {
@@ -123,7 +123,7 @@ impl Space {
                 let took = now.nanoseconds.saturating_sub(self.since.0) / MILLISECOND;
                 let line = format!("disk has space again after {took} ms: writes resume");
                 environment.diary.note(DiaryKind::Space, line);
-                self.passed = 0;
+                self.election_timeouts = 0;
             }
             (Some(_), Some(_)) => {}
         }
@@ -238,8 +238,8 @@ impl Space {
         if !self.is_short() || !others {
             return false;
         }
-        self.passed += 1;
-        !self.passed.is_multiple_of(CAMPAIGN_AT)
+        self.election_timeouts += 1;
+        !self.election_timeouts.is_multiple_of(CAMPAIGN_EVERY)
     }
 
     /// The shortage for which the leader must refuse growth, if there is one.

@@ -160,10 +160,10 @@ impl SnapshotPlan {
     ) {
         self.follow_size(machine.state(), &environment.options.limits);
         let raft = consensus.raft();
-        if let Some(order) = self.prepared.take_if(|order| order.meta.last.index <= raft.durable_to()) {
-            let line = format!("writes a snapshot of {}", describe_log_id(order.meta.last));
+        if let Some(request) = self.prepared.take_if(|request| request.meta.last.index <= raft.durable_to()) {
+            let line = format!("writes a snapshot of {}", describe_log_id(request.meta.last));
             environment.diary.note(DiaryKind::Snapshot, line);
-            environment.effects.save_snapshot = Some(order);
+            environment.effects.save_snapshot = Some(request);
             consensus.save_term_starts(environment);
         }
     }

@@ -118,11 +118,11 @@ fn a_snapshot_that_arrives_during_a_write_starts_no_second_write_and_stays_the_n
     let slow = (0..2).find_map(|_| member.drain(ensemble.now).save_snapshot).expect("the disk has all entries");
     arrive(&mut ensemble);
     write(&mut ensemble);
-    assert!(ensemble.seat(behind).ordered.is_empty());
+    assert!(ensemble.seat(behind).snapshot_attempts.is_empty());
     let member = &mut ensemble.seats.get_mut(&behind).expect("the member exists").member;
     let received = member.storage.snapshots.newest_index();
     member.step(ensemble.now, Event::SnapshotWritten { meta: slow.meta });
     assert_eq!(member.storage.snapshots.newest_index(), received);
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.seat(behind).ordered.len(), 1);
+    assert_eq!(ensemble.seat(behind).snapshot_attempts.len(), 1);
 }

@@ -16,8 +16,8 @@ fn fill(ensemble: &mut Ensemble, through: NodeId, bytes: usize) {
 }
 
 /// The number of allocations that dropping the value frees.
-fn freed_with<T>(description: T) -> i64 {
-    -allocation_counter::measure(|| drop(description)).count_current
+fn freed_with<T>(value: T) -> i64 {
+    -allocation_counter::measure(|| drop(value)).count_current
 }
 
 #[test]

@@ -204,26 +204,26 @@ fn a_full_disk_repeats_snapshots_and_compacts_the_whole_log() {
     ensemble.unsaved.insert(own);
     ensemble.step(own, short(900));
     ensemble.pass(Duration::from_secs(10));
-    let tried = ensemble.seat(own).ordered.len();
+    let tried = ensemble.seat(own).snapshot_attempts.len();
     assert!((3..=5).contains(&tried), "at once, and every three seconds: {tried}");
     ensemble.unsaved.clear();
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(own).ordered.len(), tried + 1);
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), tried + 1);
     let base = |ensemble: &Ensemble| ensemble.seat(own).member.raft().status().base.index;
     assert_eq!(base(&ensemble), ensemble.seat(own).member.machine.applied(), "nothing of the log is kept");
     // A deletion shrinks the snapshot only once the row has left the history.
     ensemble.done(own, &Ask::Delete(b"a"));
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(own).ordered.len(), tried + 1);
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), tried + 1);
     for _ in 0..6 {
         ensemble.done(own, &Ask::Essential(b"b"));
     }
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(own).ordered.len(), tried + 2);
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), tried + 2);
     ensemble.step(own, Event::DiskShort(None));
     ensemble.done(own, &Ask::Delete(b"b"));
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(own).ordered.len(), tried + 2, "a disk with space needs no early snapshot");
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), tried + 2, "a disk with space needs no early snapshot");
 }
 
 const SEGMENT: u64 = 160_000;
@@ -263,10 +263,10 @@ fn the_smallest_disk_limits_the_history_and_has_earlier_snapshots() {
     ensemble.step(leader, measured(1, 1_000_000));
     ensemble.step(small, measured(1, 13));
     assert!((SEGMENT / 3..=SEGMENT).contains(&rewrite(&mut ensemble)));
-    assert_eq!([leader, small].map(|id| ensemble.seat(id).ordered.len()), [0, 3]);
+    assert_eq!([leader, small].map(|id| ensemble.seat(id).snapshot_attempts.len()), [0, 3]);
     let purged_and_saved = |ensemble: &Ensemble| {
         let seat = ensemble.seat(small);
-        (seat.member.raft().status().base.index, seat.ordered.last().expect("a snapshot exists").last.index)
+        (seat.member.raft().status().base.index, seat.snapshot_attempts.last().expect("a snapshot exists").last.index)
     };
     let (purged, saved) = purged_and_saved(&ensemble);
     assert!(purged < saved, "a start can fall back to the snapshot before");

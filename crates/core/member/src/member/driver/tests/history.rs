@@ -201,11 +201,11 @@ fn a_snapshot_follows_the_compaction_of_a_large_history() {
     for _ in 0..1_500 {
         ensemble.done(own, &Ask::Put(b"a", 50_000));
     }
-    assert!(ensemble.seat(own).ordered.is_empty());
+    assert!(ensemble.seat(own).snapshot_attempts.is_empty());
     ensemble.seats.get_mut(&own).expect("the member exists").member.environment.options.limits.history_bytes = 1 << 20;
     fill(&mut ensemble, own, 1);
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.seat(own).ordered.len(), 1);
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), 1);
     let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.history_bytes() <= 1 << 20, "a start loads {} bytes of history", saved.history_bytes());
 }
@@ -218,12 +218,12 @@ fn a_snapshot_follows_the_deletion_of_much_data() {
     for key in keys.clone() {
         ensemble.done(own, &Ask::Put(&key.to_be_bytes(), 50_000));
     }
-    assert!(ensemble.seat(own).ordered.is_empty());
+    assert!(ensemble.seat(own).snapshot_attempts.is_empty());
     for key in keys {
         ensemble.done(own, &Ask::Delete(&key.to_be_bytes()));
     }
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.seat(own).ordered.len(), 1);
+    assert_eq!(ensemble.seat(own).snapshot_attempts.len(), 1);
     let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.bytes() <= 16 << 20, "a start loads {} bytes of data", saved.bytes());
 }

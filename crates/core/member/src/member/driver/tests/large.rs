@@ -189,7 +189,7 @@ fn a_revocation_in_steps_is_answered_after_the_last_step() {
     ensemble.done(leader, &Ask::Attach(2, 100));
     post(&mut ensemble, through, 901, &Ask::End(2, 10));
     (0..2).for_each(|_| assert!(ensemble.take_turns()));
-    ensemble.still.insert(leader, Vec::new());
+    ensemble.paused.insert(leader, Vec::new());
     ensemble.cut(leader, true);
     assert_eq!(ensemble.answers.remove(&901), Some(Err(Failure::Unknown(Reason::LeaderLost))));
     ensemble.pass(Duration::from_secs(5));

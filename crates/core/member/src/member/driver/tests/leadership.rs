@@ -57,13 +57,13 @@ fn a_paused_leader_is_deposed_and_its_successor_gets_a_longer_timeout() {
     let longest = Timing::default().election_max;
     let allowance = |ensemble: &Ensemble| ensemble.seat(follower).member.status().election_allowance_milliseconds;
     assert_eq!(allowance(&ensemble), 0);
-    ensemble.stand_still(first, longest * 2);
+    ensemble.pause_for(first, longest * 2);
     let second = ensemble.leader();
     assert_ne!(second, first);
     assert!(allowance(&ensemble) > 1_000, "{}", allowance(&ensemble));
     assert!(ensemble.diary_lines(follower, DiaryKind::Patience)[0].contains(&format!("m{} paused for", first.0)));
 
-    ensemble.stand_still(second, longest + TICK * 2);
+    ensemble.pause_for(second, longest + TICK * 2);
     assert_eq!(ensemble.leader(), second, "no member campaigned");
     assert_eq!(ensemble.seat(follower).member.status().leader, Some(second));
     // A broken connection starts an election without the extended timeout.
@@ -78,7 +78,7 @@ fn a_request_that_a_deposed_leader_never_read_is_retried_with_the_next() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let first = ensemble.leader();
     let follower = ensemble.follower();
-    ensemble.still.insert(first, Vec::new());
+    ensemble.paused.insert(first, Vec::new());
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     let tag = ensemble.asked;
     ensemble.pass(Timing::default().election_max + TICK * 2);
@@ -94,7 +94,7 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let first = ensemble.leader();
     let follower = ensemble.follower();
-    ensemble.still.insert(first, Vec::new());
+    ensemble.paused.insert(first, Vec::new());
     assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
     ensemble.pass(Timing::default().election_max + TICK * 2);
     let asked = |ensemble: &Ensemble| -> Vec<(u64, Lane)> {
@@ -104,7 +104,7 @@ fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
             }
             _ => None,
         };
-        ensemble.still[&first].iter().filter_map(number_and_lane).collect()
+        ensemble.paused[&first].iter().filter_map(number_and_lane).collect()
     };
     let before = asked(&ensemble);
     let [(_, of_requests), .., (probe, _)] = before[..] else { panic!("a request and a probe: {before:?}") };

@@ -104,7 +104,7 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
     introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(2));
     assert_eq!(hash(&ensemble, away), hash(&ensemble, leader));
-    assert!(ensemble.seats.values().all(|seat| seat.ordered.is_empty()), "no member needs a snapshot");
+    assert!(ensemble.seats.values().all(|seat| seat.snapshot_attempts.is_empty()), "no member needs a snapshot");
     assert!(bytes_in_memory(&ensemble, leader) < 2 * KEPT);
 }
 
@@ -116,7 +116,7 @@ fn a_restarted_member_applies_its_log_from_the_disk_and_holds_little_while_that_
     let slow = NodeId(3);
     ensemble.restart();
     log(&mut ensemble, slow).stalled = Some(Vec::new());
-    ensemble.stand_still(slow, Duration::from_secs(3));
+    ensemble.pause_for(slow, Duration::from_secs(3));
     assert_eq!(hash(&ensemble, ensemble.leader()), before);
     write(&mut ensemble);
     let member = &ensemble.seat(slow).member;
@@ -193,9 +193,9 @@ fn only_releases_that_support_the_held_message_receive_it() {
         ensemble.step(leader, Event::PeerRelease { peer: old, release: Release::own(&protocols(), version) });
         ensemble.done(leader, &Ask::Put(b"first", 8));
         let durable = ensemble.seat(old).durable;
-        ensemble.still.insert(old, Vec::new());
+        ensemble.paused.insert(old, Vec::new());
         write(&mut ensemble);
-        let held = ensemble.still[&old].iter().filter_map(|event| match event {
+        let held = ensemble.paused[&old].iter().filter_map(|event| match event {
             Event::Peer { message: PeerMessage::Held { index }, .. } => Some(*index),
             _ => None,
         });
@@ -214,7 +214,7 @@ fn a_member_gets_a_snapshot_that_is_written_for_it_if_the_log_is_unreadable() {
     ensemble.wipe(victim);
     ensemble.cut(victim, false);
     ensemble.pass(Duration::from_secs(5));
-    assert_eq!(ensemble.seat(leader).ordered.len(), 1);
+    assert_eq!(ensemble.seat(leader).snapshot_attempts.len(), 1);
     assert_eq!(ensemble.seat(leader).member.status().scrub.found, 1);
     assert!(ensemble.seat(leader).diary.iter().any(|entry| entry.is_warning() && entry.text.contains("bad sector")));
     assert_eq!(hash(&ensemble, victim), hash(&ensemble, leader));
@@ -232,13 +232,13 @@ fn a_snapshot_for_another_member_is_tried_again_only_until_that_member_is_remove
     let above = ensemble.seat(leader).member.machine.applied().0;
     ensemble.step(leader, Event::Peer { from: victim, message: PeerMessage::WantState { above } });
     ensemble.pass(Duration::from_secs(10));
-    let tried = ensemble.seat(leader).ordered.len();
+    let tried = ensemble.seat(leader).snapshot_attempts.len();
     assert!((2..=4).contains(&tried), "{tried} attempts in 10 seconds");
 
     remove(&mut ensemble, leader, victim).expect("the other two are a quorum");
     ensemble.cut(victim, true);
     ensemble.pass(Duration::from_secs(10));
-    assert_eq!(ensemble.seat(leader).ordered.len(), tried);
+    assert_eq!(ensemble.seat(leader).snapshot_attempts.len(), tried);
 }
 
 #[test]
@@ -256,8 +256,8 @@ fn a_member_whose_memory_fails_asks_its_leader_at_once_if_its_own_log_is_unreada
     ensemble.step(victim, Event::SnapshotReceived { meta, state: Box::new(state) });
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(ensemble.diary_lines(victim, DiaryKind::Repaired).len(), 1, "{:?}", ensemble.seat(victim).diary);
-    let healed = ensemble.seat(victim).member.machine.state();
-    assert_eq!(healed.recompute_hash(), hash(&ensemble, ensemble.leader()));
+    let repaired = ensemble.seat(victim).member.machine.state();
+    assert_eq!(repaired.recompute_hash(), hash(&ensemble, ensemble.leader()));
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_i
     let now = ensemble.now;
     let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
     member.storage.snapshots.request_now();
-    let order = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
+    let request = (0..2).find_map(|_| member.drain(now).save_snapshot).expect("the disk has all entries");
     write(&mut ensemble);
     assert!(bytes_in_memory(&ensemble, alone) < 2 * KEPT);
 
@@ -279,7 +279,7 @@ fn the_only_voter_keeps_a_short_tail_during_a_snapshot_and_repairs_itself_from_i
     let member = &mut ensemble.seats.get_mut(&alone).expect("the member exists").member;
     assert!(member.damage(TABLE, &7u64.to_le_bytes(), 3, Damage::Decay), "the bit exists");
     ensemble.step(alone, Event::Decayed);
-    ensemble.step(alone, Event::SnapshotReceived { meta: order.meta, state: Box::new(order.state) });
+    ensemble.step(alone, Event::SnapshotReceived { meta: request.meta, state: Box::new(request.state) });
     ensemble.step(alone, Event::SnapshotFailed { why: "its hash differs".into() });
     ensemble.pass(Duration::from_secs(1));
     assert_eq!(ensemble.seat(alone).member.machine.state().recompute_hash(), right);

@@ -103,7 +103,7 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let follower = ensemble.follower();
-    let requested = |id, priority| MembershipChange::Update {
+    let update = |id, priority| MembershipChange::Update {
         id,
         name: None,
         peer: Some("host:1".into()),
@@ -111,8 +111,8 @@ fn changes_are_made_one_after_the_other_in_the_order_in_which_they_were_asked_fo
         priority: Some(priority),
     };
     let mut changes = vec![MembershipChange::Remove { id: follower }];
-    changes.extend((1..=WAITING).map(|number| requested(leader, u8::try_from(number).expect("small"))));
-    changes.push(requested(leader, 200));
+    changes.extend((1..=WAITING).map(|number| update(leader, u8::try_from(number).expect("small"))));
+    changes.push(update(leader, 200));
 
     let now = ensemble.now;
     for (tag, change) in (1..).map(RequestTag).zip(changes) {

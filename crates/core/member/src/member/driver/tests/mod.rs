@@ -258,7 +258,7 @@ struct Seat {
     /// The last durable index.
     durable: u64,
     /// The snapshots that the member has tried to write.
-    ordered: Vec<SnapshotMeta>,
+    snapshot_attempts: Vec<SnapshotMeta>,
     request_traces: Vec<crate::RequestTrace>,
     entry_traces: Vec<crate::EntryTrace>,
 }
@@ -276,7 +276,7 @@ struct Ensemble {
     /// The members whose disks stall, so that no write becomes durable.
     waiting: BTreeSet<NodeId>,
     /// The paused members, each with the events that have arrived during its pause.
-    still: BTreeMap<NodeId, Vec<Event>>,
+    paused: BTreeMap<NodeId, Vec<Event>>,
     /// The members whose snapshot writes fail.
     unsaved: BTreeSet<NodeId>,
     /// While this is `Some`, it holds back the events of snapshot deliveries.
@@ -288,7 +288,7 @@ struct Ensemble {
 
 impl Seat {
     /// Whether `message` acknowledges only durable entries.
-    fn promises_only_what_is_durable(&self, message: &PeerMessage) -> bool {
+    fn acknowledges_only_durable(&self, message: &PeerMessage) -> bool {
         match message {
             PeerMessage::Raft(Envelope { message: Message::AppendAccepted { matched }, .. }) => {
                 matched.0 <= self.durable
@@ -366,7 +366,7 @@ impl Ensemble {
                 log: log_memory::LogOnDisk::default(),
                 writes: VecDeque::new(),
                 durable: 0,
-                ordered: Vec::new(),
+                snapshot_attempts: Vec::new(),
                 request_traces: Vec::new(),
                 entry_traces: Vec::new(),
             }
@@ -380,7 +380,7 @@ impl Ensemble {
             away: Vec::new(),
             stalled_lanes: Vec::new(),
             waiting: BTreeSet::new(),
-            still: BTreeMap::new(),
+            paused: BTreeMap::new(),
             unsaved: BTreeSet::new(),
             in_transit: None,
             jobs: Vec::new(),
@@ -447,7 +447,7 @@ impl Ensemble {
     /// Runs one turn of each member, and carries out the effects. Returns whether they caused any event.
     fn take_turns(&mut self) -> bool {
         let mut events: Vec<(NodeId, Event)> = Vec::new();
-        for (&id, seat) in self.seats.iter_mut().filter(|(id, _)| !self.still.contains_key(id)) {
+        for (&id, seat) in self.seats.iter_mut().filter(|(id, _)| !self.paused.contains_key(id)) {
             let replayed = seat.member.replayed();
             let effects = seat.member.drain(self.now);
             let took = seat.member.replayed() - replayed;
@@ -455,7 +455,7 @@ impl Ensemble {
             assert!(took <= 3 * most + LARGEST, "{id} applies {took} bytes in one turn, with a budget of {most}");
             assert_eq!(effects.fatal, None, "{id} stops");
             for (to, message) in effects.send {
-                assert!(seat.promises_only_what_is_durable(&message), "{id} sends {message:?}, {}", seat.durable);
+                assert!(seat.acknowledges_only_durable(&message), "{id} sends {message:?}, {}", seat.durable);
                 if !self.stalled_lanes.contains(&(id, to, message.lane())) {
                     events.push((to, Event::Peer { from: id, message }));
                 }
@@ -468,13 +468,13 @@ impl Ensemble {
             if !self.waiting.contains(&id) {
                 events.extend(std::iter::from_fn(|| seat.written()).map(|ticket| (id, Event::Written(ticket))));
             }
-            if let Some(order) = effects.save_snapshot {
-                seat.ordered.push(order.meta.clone());
+            if let Some(save) = effects.save_snapshot {
+                seat.snapshot_attempts.push(save.meta.clone());
                 if self.unsaved.contains(&id) {
                     events.push((id, Event::SnapshotFailed { why: "no space left".into() }));
                 } else {
-                    seat.snapshot = Some((order.meta.clone(), order.state));
-                    events.push((id, Event::SnapshotWritten { meta: order.meta }));
+                    seat.snapshot = Some((save.meta.clone(), save.state));
+                    events.push((id, Event::SnapshotWritten { meta: save.meta }));
                 }
             }
             for to in effects.send_snapshot {
@@ -497,13 +497,13 @@ impl Ensemble {
         if !self.holds_jobs {
             events.extend(self.jobs.drain(..).map(|(id, job)| (id, job.run())));
         }
-        let something = !events.is_empty();
+        let has_events = !events.is_empty();
         for (id, event) in events {
             let between = if let Event::Peer { from, .. } = &event { vec![id, *from] } else { Vec::new() };
             if between.iter().any(|end| self.away.contains(end)) {
                 continue;
             }
-            if let Some(kept) = self.still.get_mut(&id) {
+            if let Some(kept) = self.paused.get_mut(&id) {
                 kept.push(event);
                 continue;
             }
@@ -512,7 +512,7 @@ impl Ensemble {
                 seat.member.step(self.now, event);
             }
         }
-        something
+        has_events
     }
 
     /// Partitions a member from all others, or reconnects it.
@@ -534,7 +534,7 @@ impl Ensemble {
         while self.now.nanoseconds < end {
             self.now.nanoseconds += 10 * MILLISECOND;
             self.now.unix_milliseconds += 10;
-            for (_, seat) in self.seats.iter_mut().filter(|(id, _)| !self.still.contains_key(id)) {
+            for (_, seat) in self.seats.iter_mut().filter(|(id, _)| !self.paused.contains_key(id)) {
                 if seat.member.deadline() <= self.now.nanoseconds {
                     seat.member.step(self.now, Event::Tick);
                 }
@@ -544,15 +544,15 @@ impl Ensemble {
     }
 
     /// Pauses a member for `time`, and then resumes it.
-    fn stand_still(&mut self, id: NodeId, time: Duration) {
-        self.still.insert(id, Vec::new());
+    fn pause_for(&mut self, id: NodeId, time: Duration) {
+        self.paused.insert(id, Vec::new());
         self.pass(time);
         self.wake(id);
     }
 
     /// Resumes a paused member, and delivers all events that it missed.
     fn wake(&mut self, id: NodeId) {
-        for event in self.still.remove(&id).into_iter().flatten().chain([Event::Tick]) {
+        for event in self.paused.remove(&id).into_iter().flatten().chain([Event::Tick]) {
             self.seats.get_mut(&id).expect("the member exists").member.step(self.now, event);
         }
         self.settle();

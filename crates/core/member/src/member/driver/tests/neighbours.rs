@@ -23,7 +23,7 @@ fn limits() -> Limits {
 }
 
 /// Three members of this release, on which both protocols have rows.
-fn shared(limits: Limits) -> Ensemble {
+fn with_two_protocols(limits: Limits) -> Ensemble {
     let mut ensemble = Ensemble::new(3, limits);
     introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
@@ -92,7 +92,7 @@ fn rows_of_all(ensemble: &mut Ensemble) -> u64 {
 
 #[test]
 fn another_protocol_goes_on_while_very_many_rows_are_deleted_at_one_revision() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let clear = post(&mut ensemble, 1, &Ask::Clear);
     let behind = post(&mut ensemble, 1, &Ask::Put(b"behind", 1));
     let (writes, longest) = write_beside(&mut ensemble, clear);
@@ -112,7 +112,7 @@ fn another_protocol_goes_on_while_very_many_rows_are_deleted_at_one_revision() {
 
 #[test]
 fn another_protocol_goes_on_while_a_lease_with_very_many_rows_ends() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(1, 20_000));
     let attach = post(&mut ensemble, 1, &Ask::Attach(1, ROWS));
     assert!(write_beside(&mut ensemble, attach).1 <= QUIET_TURNS);
@@ -126,7 +126,7 @@ fn another_protocol_goes_on_while_a_lease_with_very_many_rows_ends() {
 
 #[test]
 fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     ensemble.holds_jobs = true;
     let before = work(&ensemble);
     let scan = post(&mut ensemble, 1, &Ask::Scan(10));
@@ -155,7 +155,7 @@ fn a_decision_beyond_its_budget_is_made_in_the_background_at_a_reserved_revision
 
 #[test]
 fn a_follower_keeps_its_branch_when_the_next_delta_is_announced_before_the_commit() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let leader = ensemble.leader();
     let revision = ensemble.seat(leader).member.machine.state().revision();
     let fill = post(&mut ensemble, 1, &Ask::Fill(ROWS));
@@ -178,7 +178,7 @@ fn a_paused_follower_does_not_delay_a_deletion_for_which_all_protocols_wait() {
     assert_eq!(wait(&mut ensemble, fill).0, done());
     let running = [ensemble.leader(), ensemble.follower()];
     let slow = *ensemble.seats.keys().find(|id| !running.contains(id)).unwrap();
-    ensemble.still.insert(slow, Vec::new());
+    ensemble.paused.insert(slow, Vec::new());
     let clear = post(&mut ensemble, 1, &Ask::Clear);
     let (answer, turns) = wait(&mut ensemble, clear);
     assert!(answer.is_ok() && turns <= 4 * QUIET_TURNS, "{answer:?} after {turns} turns");
@@ -186,7 +186,7 @@ fn a_paused_follower_does_not_delay_a_deletion_for_which_all_protocols_wait() {
 
 #[test]
 fn revisions_have_no_gap_while_no_other_protocol_writes() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let revision = ensemble.seat(ensemble.leader()).member.machine.state().revision();
     for ask in [Ask::Fill(ROWS), Ask::Scan(2), Ask::Clear] {
         let tag = post(&mut ensemble, 1, &ask);
@@ -198,7 +198,7 @@ fn revisions_have_no_gap_while_no_other_protocol_writes() {
 
 #[test]
 fn a_lease_does_not_expire_while_its_keepalive_waits_for_the_background() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(1, 500));
     ensemble.holds_jobs = true;
     post(&mut ensemble, 1, &Ask::Scan(10));
@@ -214,7 +214,7 @@ fn a_lease_does_not_expire_while_its_keepalive_waits_for_the_background() {
 
 #[test]
 fn a_lease_ends_between_two_decisions_in_the_background() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     ensemble.done(ensemble.leader(), &Ask::Grant(-1, 500));
     ensemble.holds_jobs = true;
     // The first two requests arrive before the deadline, so each could be a renewal.
@@ -234,7 +234,7 @@ fn a_lease_ends_between_two_decisions_in_the_background() {
 
 #[test]
 fn a_lease_with_logged_renewals_outlasts_the_requests_that_came_before_its_deadline() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let leader = ensemble.leader();
     ensemble.done(leader, &Ask::Grant(-1, 100));
     // Each request takes a whole turn.
@@ -257,7 +257,7 @@ fn a_lease_with_logged_renewals_outlasts_the_requests_that_came_before_its_deadl
 
 #[test]
 fn a_renewal_in_the_turn_of_the_deadline_keeps_the_lease() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let leader = ensemble.leader();
     ensemble.done(leader, &Ask::Grant(1, 100));
     ensemble.now.nanoseconds += 200 * MILLISECOND;
@@ -267,7 +267,7 @@ fn a_renewal_in_the_turn_of_the_deadline_keeps_the_lease() {
 
 #[test]
 fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let before = work(&ensemble);
     let spread = post(&mut ensemble, 1, &Ask::Spread(SPREAD));
     let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
@@ -285,7 +285,7 @@ fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
 
 #[test]
 fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let spread = post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
     let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
     (0..500).for_each(|_| turn(&mut ensemble));
@@ -299,7 +299,7 @@ fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
 
 #[test]
 fn a_step_that_the_quota_refuses_leaves_an_unknown_outcome() {
-    let mut ensemble = shared(Limits { quota_hard_bytes: 40 * ROWS, ..limits() });
+    let mut ensemble = with_two_protocols(Limits { quota_hard_bytes: 40 * ROWS, ..limits() });
     let spread = post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
     let answer = wait(&mut ensemble, spread).0;
     assert!(matches!(answer, Err(Failure::Unknown(Reason::OverQuota { .. }))), "{answer:?}");
@@ -307,7 +307,7 @@ fn a_step_that_the_quota_refuses_leaves_an_unknown_outcome() {
 
 #[test]
 fn a_flood_delays_neither_another_protocol_nor_another_connection_nor_a_keepalive() {
-    let mut ensemble = shared(Limits { entry_bytes: 16 * 1024, uncommitted_bytes: 256 * 1024, ..limits() });
+    let mut ensemble = with_two_protocols(Limits { entry_bytes: 16 * 1024, uncommitted_bytes: 256 * 1024, ..limits() });
     let flood = (0..400).map(|request| post(&mut ensemble, 1 + request % 4, &Ask::Put(b"flood", 4_000)));
     let last = flood.collect::<Vec<u64>>()[399];
     (0..10).for_each(|_| turn(&mut ensemble));
@@ -322,7 +322,7 @@ fn a_flood_delays_neither_another_protocol_nor_another_connection_nor_a_keepaliv
 
 #[test]
 fn a_panic_fails_its_request_and_nothing_else() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let leader = ensemble.leader();
     // One request panics on the core thread, and one in the background.
     for scans in [0, 10] {
@@ -338,12 +338,12 @@ fn a_panic_fails_its_request_and_nothing_else() {
 
 #[test]
 fn a_leader_acts_as_one_only_while_a_majority_confirms_it() {
-    let mut ensemble = shared(limits());
+    let mut ensemble = with_two_protocols(limits());
     let leader = ensemble.leader();
     let until = |ensemble: &Ensemble, id: NodeId| ensemble.seat(id).member.confirmed_until();
     assert!(until(&ensemble, leader) > ensemble.now.nanoseconds + 400 * MILLISECOND);
     assert_eq!(until(&ensemble, ensemble.follower()), 0);
-    ensemble.still.insert(leader, Vec::new());
+    ensemble.paused.insert(leader, Vec::new());
     ensemble.pass(Duration::from_millis(610));
     assert!(ensemble.seat(leader).member.leader.is_active(), "the paused leader has not stepped down");
     assert!(until(&ensemble, leader) < ensemble.now.nanoseconds);

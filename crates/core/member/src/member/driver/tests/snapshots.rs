@@ -29,9 +29,9 @@ fn a_start_with_a_long_log_writes_no_snapshot_before_it_applies_entries() {
         for write in std::mem::take(&mut effects.write) {
             member.step(ensemble.now, Event::Written(write.ticket));
         }
-        if let Some(order) = effects.save_snapshot {
-            assert_eq!(order.state.hash(), member.machine.state().hash());
-            assert!((Index(21)..=member.machine.applied()).contains(&order.meta.last.index));
+        if let Some(request) = effects.save_snapshot {
+            assert_eq!(request.state.hash(), member.machine.state().hash());
+            assert!((Index(21)..=member.machine.applied()).contains(&request.meta.last.index));
             return;
         }
     }

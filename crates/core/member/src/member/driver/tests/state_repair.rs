@@ -307,8 +307,8 @@ fn a_memory_error_is_repaired_from_the_local_disk_even_without_peers() {
         let leader = ensemble.leader();
         ensemble.done(leader, &Ask::Put(b"after", 10));
         ensemble.pass(Duration::from_millis(200));
-        let healed = ensemble.seat(victim).member.machine.state();
-        assert_eq!((healed.recompute_hash(), healed.hash()), (hash(&ensemble, leader), hash(&ensemble, leader)));
-        assert!(healed.get(TABLE, &7u64.to_le_bytes()).is_some());
+        let repaired = ensemble.seat(victim).member.machine.state();
+        assert_eq!((repaired.recompute_hash(), repaired.hash()), (hash(&ensemble, leader), hash(&ensemble, leader)));
+        assert!(repaired.get(TABLE, &7u64.to_le_bytes()).is_some());
     }
 }
