@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use admin::time_format;
 use anyhow::{Context as _, anyhow, bail};
-use backup::{ArchiveState, Backup, Place, RestoreError, Restored, Until};
+use backup::{ArchiveSnapshot, Backup, Place, RestoreError, Restored, Until};
 
 use crate::config::{self, Configuration};
 use crate::{backup_place, file_owner, protocols, snapshot, terminal};
@@ -203,16 +203,16 @@ fn explain(error: RestoreError) -> anyhow::Error {
             end.revision
         );
     }
-    let RestoreError::Hole { before, behind, missing } = error else { return error.into() };
+    let RestoreError::Gap { before, after, missing } = error else { return error.into() };
     let begins = time_of_change(before.unix_milliseconds);
     let instead = format!("Use --at {} for the last moment before the gap", before.revision);
-    match behind {
-        Some(behind) => anyhow!(
+    match after {
+        Some(after) => anyhow!(
             "gap in the backup from {begins} (revision {}) to {} (revision {}): missing {missing}. {instead}, or --at {} for the first one after it",
             before.revision,
-            time_of_change(behind.unix_milliseconds),
-            behind.revision,
-            behind.revision
+            time_of_change(after.unix_milliseconds),
+            after.revision,
+            after.revision
         ),
         None => anyhow!(
             "gap in the backup after {begins} (revision {}): nothing later can be restored, missing {missing}. {instead}",
@@ -255,11 +255,11 @@ fn list(place: &Place) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn describe(state: &ArchiveState, next: Option<&ArchiveState>) -> String {
-    let hole = next.filter(|next| next.index > state.reaches);
-    let hole = hole.map_or("", |_| "; then a gap up to the next one");
+fn describe(state: &ArchiveSnapshot, next: Option<&ArchiveSnapshot>) -> String {
+    let gap = next.filter(|next| next.index > state.reaches);
+    let gap = gap.map_or("", |_| "; then a gap up to the next one");
     format!(
-        "cluster {:016x}: from revision {} ({}, entry {}) to entry {}{hole}",
+        "cluster {:016x}: from revision {} ({}, entry {}) to entry {}{gap}",
         state.ensemble_id,
         state.revision,
         time_of_change(state.unix_milliseconds),
@@ -274,9 +274,9 @@ mod tests {
 
     #[test]
     fn a_copy_from_before_the_first_change_has_no_date() {
-        let first = ArchiveState { ensemble_id: 1, index: 1, revision: 1, unix_milliseconds: 0, reaches: 5 };
+        let first = ArchiveSnapshot { ensemble_id: 1, index: 1, revision: 1, unix_milliseconds: 0, reaches: 5 };
         assert!(describe(&first, None).contains("(the start of the cluster, entry 1)"));
-        let later = ArchiveState { unix_milliseconds: 1_780_000_000_000, ..first };
+        let later = ArchiveSnapshot { unix_milliseconds: 1_780_000_000_000, ..first };
         assert!(describe(&later, None).contains("(2026-"));
     }
 }

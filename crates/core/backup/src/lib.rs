@@ -25,7 +25,7 @@ use std::sync::Arc;
 use node::{Options, Protocol, Running, StartError};
 
 pub use archive::{
-    AGE_HEADER, ArchiveSpan, ArchiveSpans, ArchiveState, FolderStore, ObjectStore, Place, Progress, RestoreError,
+    AGE_HEADER, ArchiveSnapshot, ArchiveSpan, ArchiveSpans, FolderStore, ObjectStore, Place, Progress, RestoreError,
     RestorePoint, Restored, Until, restore as restore_archive, spans as archive_spans, states as archive_states,
 };
 pub use backup_file::{

@@ -78,11 +78,11 @@ pub struct End {
     /// The sequence expected at that offset.
     pub next: Sequence,
     /// The reason why the chain ends.
-    pub what: EndKind,
+    pub kind: EndKind,
     /// The number of intact record headers after the end. The space after a seal is not searched.
-    pub records_behind: usize,
+    pub records_after: usize,
     /// The highest sequence that a header after the end proves durable.
-    pub durable_behind: Sequence,
+    pub durable_after: Sequence,
 }
 
 /// The reason why a chain ends.
@@ -237,13 +237,13 @@ fn report_segment(
     let end = End {
         offset: outline.position as u64,
         next: Sequence(outline.next),
-        what: match outline.stop {
+        kind: match outline.stop {
             Stop::Sealed => EndKind::Sealed,
             Stop::Marked => EndKind::Marked,
             Stop::Broken(fault) => EndKind::Broken(fault),
         },
-        records_behind: outline.evidence.records,
-        durable_behind: Sequence(outline.evidence.durable),
+        records_after: outline.evidence.records,
+        durable_after: Sequence(outline.evidence.durable),
     };
     report(Finding::End { file, end: &end });
     Ok(outline)

@@ -62,7 +62,7 @@
 //! - On a copy-on-write file system, a write can find the disk full despite preallocation. That failure is final.
 //! - This crate detects damaged records, but repairing them needs peers. A [`salvage`](mod@salvage) reads the intact
 //!   records and starts a new log. The old files are set [`aside`].
-//! - A damaged segment header is rewritten from its copy, and reported in [`RecoveryReport::mended`].
+//! - A damaged segment header is rewritten from its copy, and reported in [`RecoveryReport::repaired_headers`].
 //!
 //! This crate must not depend on Raft, the meaning of a record, threads or time.
 

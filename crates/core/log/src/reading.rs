@@ -44,8 +44,8 @@ pub fn read_records<S: Storage, B>(
     mut visit: impl FnMut(Place, Record) -> ControlFlow<B>,
 ) -> Result<Option<B>, OpenError> {
     let mut disk = Disk { storage };
-    let mut broke = None;
-    while from.sequence <= last && broke.is_none() {
+    let mut break_value = None;
+    while from.sequence <= last && break_value.is_none() {
         let generation = from.generation;
         let file = disk.open(segment_name(generation))?;
         let damaged =
@@ -67,9 +67,9 @@ pub fn read_records<S: Storage, B>(
         let stop = cursor.follow(&mut window, &header, &mut |link| {
             if let Some(record) = record_of(link) {
                 let place = Place { generation, offset: link.offset as u64, sequence: record.sequence };
-                broke = visit(place, record).break_value();
+                break_value = visit(place, record).break_value();
             }
-            broke.is_none() && link.header.sequence < last.0
+            break_value.is_none() && link.header.sequence < last.0
         })?;
         from = Place { generation: generation + 1, offset: HEADER_BLOCK, sequence: Sequence(cursor.next) };
         let fault = match (stop, window.lost().from(cursor.position)) {
@@ -80,7 +80,7 @@ pub fn read_records<S: Storage, B>(
         };
         return Err(damaged(cursor.position as u64, fault));
     }
-    Ok(broke)
+    Ok(break_value)
 }
 
 /// Copies a data record out of the read buffer, so that it does not pin the buffer. `None` for seals and purges.

@@ -59,7 +59,7 @@ pub struct RecoveryReport {
     /// A torn tail that was cut.
     pub cut: Option<Cut>,
     /// Segments whose damaged header was written anew from its copy.
-    pub mended: Vec<String>,
+    pub repaired_headers: Vec<String>,
     /// The identity file was damaged, and has been rewritten.
     pub identity_repaired: bool,
     /// Files of the folder that are not the log's; they were left alone.
@@ -293,7 +293,7 @@ fn repair<S: Storage>(
         disk.remove(name)?;
         crash_site("recovery.unfinished.after-remove");
     }
-    let mended = repair_headers(&mut disk, &segments[extent.begin..])?;
+    let repaired_headers = repair_headers(&mut disk, &segments[extent.begin..])?;
     let spares = keep_spares(&mut disk, &options, listing.spares)?;
     let last = segments.pop().expect("the log ends in one of its segments");
     let outline = last.scan.outline.expect("the verdict reads all segments of the log");
@@ -313,7 +313,7 @@ fn repair<S: Storage>(
         last: Sequence(outline.next - 1),
         marked: outline.stop == Stop::Marked,
         cut,
-        mended,
+        repaired_headers,
         identity_repaired: false,
         ignored: listing.ignored,
     };
@@ -340,13 +340,13 @@ fn repair<S: Storage>(
 
 /// Writes headers anew that were read from their copies.
 fn repair_headers<S: Storage>(disk: &mut Disk<S>, segments: &[Segment<S::File>]) -> Result<Vec<String>, StorageError> {
-    let mut mended = Vec::new();
+    let mut repaired_headers = Vec::new();
     for segment in segments.iter().filter(|segment| segment.from_copy) {
         let outline = segment.scan.outline.as_ref().expect("a segment with a header has an outline");
         write_header(disk, &segment.file, outline.header)?;
-        mended.push(segment.file.name.clone());
+        repaired_headers.push(segment.file.name.clone());
     }
-    Ok(mended)
+    Ok(repaired_headers)
 }
 
 /// Describes a sealed segment. A purged segment with an unreadable header gets the size 0, so that it is not reused.
@@ -390,7 +390,7 @@ fn overwrite_bad_blocks<S: Storage>(
     segment: &Segment<S::File>,
     outline: &Outline,
 ) -> Result<(), StorageError> {
-    for block in segment.lost.behind(outline.position) {
+    for block in segment.lost.at_or_after(outline.position) {
         disk.write_at(&segment.file, block.start as u64, &[IoSlice::new(&vec![0; block.len()])])?;
         disk.sync(&segment.file)?;
     }

@@ -229,8 +229,8 @@ impl Scan {
     /// Whether this is the empty segment of a roll that crashed before its seal. The log then ends in the previous one.
     fn is_premature(&self, outline: &Outline) -> bool {
         let SegmentHeader { generation, first, .. } = outline.header;
-        let behind_a_seal = self.due.map(|(due, next, _)| (due, next + 1));
-        !self.sealed && !outline.is_used() && behind_a_seal == Some((generation, first))
+        let after_seal = self.due.map(|(due, next, _)| (due, next + 1));
+        !self.sealed && !outline.is_used() && after_seal == Some((generation, first))
     }
 
     fn record_gap(&mut self) {

@@ -210,8 +210,8 @@ mod tests {
             storage.edit(&name, |bytes| bytes[at] ^= 0x20);
             match read(&mut storage, generations[1]) {
                 Step::Damaged { offset, .. } => {
-                    let behind = at as u64 - offset;
-                    assert!(behind < 1100, "byte {at} was found at {offset}");
+                    let distance = at as u64 - offset;
+                    assert!(distance < 1100, "byte {at} was found at {offset}");
                     found += 1;
                 }
                 // The space after the seal is unused.

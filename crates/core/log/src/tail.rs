@@ -78,7 +78,7 @@ impl Outline {
         let stop = stop.expect("a walk ends with a reason");
         let (evidence, written) = match stop {
             Stop::Sealed => (Evidence::default(), 0),
-            Stop::Marked | Stop::Broken(_) => Evidence::behind(content, &header, position)?,
+            Stop::Marked | Stop::Broken(_) => Evidence::at_or_after(content, &header, position)?,
         };
         let stop = match (stop, content.lost().from(position)) {
             (Stop::Broken(_), Some(from)) => Stop::Broken(Fault::Lost { from: from as u64 }),
@@ -183,20 +183,20 @@ fn damage_at_end(live: &[&SegmentScan], outlines: &[&Outline]) -> Option<OpenErr
     check_tail(&live[end].file, outlines[end], &outlines[end + 1..], 0).err()
 }
 
-/// Applies the rule in this file's head to the segment `end`. `behind` are the segments after it.
-fn check_tail(file: &str, end: &Outline, behind: &[&Outline], durable: u64) -> Result<(), OpenError> {
-    let durable = behind.iter().map(|outline| outline.durable).fold(end.evidence.durable.max(durable), u64::max);
+/// Applies the rule in this file's head to the segment `end`. `successors` are the segments after it.
+fn check_tail(file: &str, end: &Outline, successors: &[&Outline], durable: u64) -> Result<(), OpenError> {
+    let durable = successors.iter().map(|outline| outline.durable).fold(end.evidence.durable.max(durable), u64::max);
     let acknowledged = durable >= end.next;
     let lost = matches!(end.stop, Stop::Broken(Fault::Lost { .. }));
     // An interrupted roll leaves at most one successor, which is empty. A crash leaves no unreadable block.
-    if !acknowledged && !lost && behind.len() <= 1 && !behind.iter().any(|outline| outline.is_used()) {
+    if !acknowledged && !lost && successors.len() <= 1 && !successors.iter().any(|outline| outline.is_used()) {
         return Ok(());
     }
     let fault = match end.stop {
         Stop::Broken(fault) => fault,
         Stop::Marked | Stop::Sealed => Fault::NoRecord,
     };
-    let intact = end.evidence.intact.or(behind.first().map(|outline| outline.header.first));
+    let intact = end.evidence.intact.or(successors.first().map(|outline| outline.header.first));
     let expected = (acknowledged || !lost).then_some(end.next);
     Err(damaged(file, end.position as u64, expected, fault, intact))
 }

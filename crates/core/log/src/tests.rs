@@ -45,7 +45,7 @@ fn walk(bytes: &[u8]) -> (usize, Stop) {
 }
 
 fn evidence(bytes: &[u8], header: &SegmentHeader, from: usize) -> Evidence {
-    Evidence::behind(&mut (bytes, &Lost::default()), header, from).expect("no storage is read").0
+    Evidence::at_or_after(&mut (bytes, &Lost::default()), header, from).expect("no storage is read").0
 }
 
 /// A segment of three records. `change` edits the second record's header, which then gets a valid checksum.

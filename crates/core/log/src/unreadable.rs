@@ -33,7 +33,7 @@ impl Lost {
     }
 
     /// The lost blocks that start at or after this offset.
-    pub(crate) fn behind(&self, offset: usize) -> impl Iterator<Item = &Range<usize>> {
+    pub(crate) fn at_or_after(&self, offset: usize) -> impl Iterator<Item = &Range<usize>> {
         self.0.iter().filter(move |block| block.start >= offset)
     }
 }

@@ -136,9 +136,9 @@ impl Cursor {
     ) -> Result<Option<Stop>, StorageError> {
         loop {
             let mut walk = Walk::resume(record_at(content, header, self.position)?, *header, self.next, self.chain);
-            let goes_on = walk.next().is_some_and(|link| visit(&Link { offset: self.position, ..link }));
+            let continues = walk.next().is_some_and(|link| visit(&Link { offset: self.position, ..link }));
             *self = Cursor { position: self.position + walk.position, next: walk.next, chain: walk.chain };
-            if !goes_on || walk.stop.is_some() {
+            if !continues || walk.stop.is_some() {
                 return Ok(walk.stop);
             }
         }
@@ -209,7 +209,7 @@ pub(crate) struct Evidence {
 
 impl Evidence {
     /// Searches every aligned offset from `from` on. Also returns the offset from which the file holds only zeros.
-    pub(crate) fn behind(
+    pub(crate) fn at_or_after(
         content: &mut dyn Content,
         header: &SegmentHeader,
         from: usize,

@@ -270,7 +270,7 @@ impl Handle {
         if request.len() > limit {
             let bytes = request.len() as u64;
             let limit = limit as u64;
-            self.break_off(stream);
+            self.abort_stream(stream);
             self.note_limit("limits.request_bytes");
             return Pending::failed(Failure::NotApplied(Reason::TooLarge { bytes, limit }));
         }
@@ -281,13 +281,13 @@ impl Handle {
             other => unreachable!("a submission is answered with a decision, not {other:?}"),
         });
         if pending.is_refused() {
-            self.break_off(stream);
+            self.abort_stream(stream);
         }
         pending
     }
 
     /// Fails the rest of a stream after one of its requests was refused, so that no later request overtakes that one.
-    fn break_off(&self, stream: StreamId) {
+    fn abort_stream(&self, stream: StreamId) {
         if stream != StreamId::NONE {
             self.shared.inbox.post(Event::Break { stream });
         }

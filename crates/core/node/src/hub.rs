@@ -109,19 +109,19 @@ impl Hub {
 
     /// Keeps the state `before` if its successor `newest` has compacted changes that are not dispatched yet. So a
     /// compaction loses no watch just because the hub's task lags. This call never waits for a dispatch.
-    pub fn bridge(&self, before: &State, newest: &State) {
-        self.in_use().for_each(|group| self.dispatchers[group].bridge(before, newest));
+    pub fn retain_undispatched(&self, before: &State, newest: &State) {
+        self.in_use().for_each(|group| self.dispatchers[group].retain_undispatched(before, newest));
     }
 
     /// Delivers all remaining changes up to the revision of `view`, on this thread.
     pub fn dispatch(&self, view: &State) {
-        self.show(view).for_each(|group| self.dispatchers[group].dispatch_all(view));
+        self.note_revision(view).for_each(|group| self.dispatchers[group].dispatch_all(view));
     }
 
     /// Marks `view` as dispatched for each protocol whose watched tables have no new change. That saves a wake-up of
     /// the hub's task. Returns false if a protocol still needs a dispatch. This call never blocks.
-    pub(crate) fn pass(&self, view: &State) -> bool {
-        self.show(view).filter(|group| !self.dispatchers[*group].pass(view)).count() == 0
+    pub(crate) fn skip_unwatched(&self, view: &State) -> bool {
+        self.note_revision(view).filter(|group| !self.dispatchers[*group].skip_unwatched(view)).count() == 0
     }
 
     /// The hub's task: dispatches the published states until the member stops. Each protocol gets one step for each
@@ -144,7 +144,7 @@ impl Hub {
             }
             // Use the view from the channel. A newer one may exist, but its replies may not be sent yet.
             let view = published.borrow_and_update().clone();
-            for group in self.show(&view) {
+            for group in self.note_revision(&view) {
                 if !has_thread[group] && !self.dispatchers[group].step(&view, LargeRevision::Leave) {
                     has_thread[group] = true;
                     let hub = self.clone();
@@ -165,7 +165,7 @@ impl Hub {
 
     /// Notes the revision of a state, and returns the dispatchers that must see it. A newly activated dispatcher
     /// is either among them or begins after this revision.
-    fn show(&self, view: &State) -> impl Iterator<Item = usize> + use<> {
+    fn note_revision(&self, view: &State) -> impl Iterator<Item = usize> + use<> {
         self.shown.fetch_max(view.revision(), Ordering::SeqCst);
         self.in_use()
     }

@@ -104,7 +104,7 @@ pub fn inspect_log(
     let mut breaks = BTreeMap::new();
     let summary = inspect(&mut folder, |finding| {
         match finding {
-            Finding::End { file, end } if end.records_behind > 0 => breaks.insert(file.to_owned(), end.offset),
+            Finding::End { file, end } if end.records_after > 0 => breaks.insert(file.to_owned(), end.offset),
             Finding::Aside { file } | Finding::Unreadable { file, .. } => breaks.insert(file.to_owned(), 0),
             _ => None,
         };
@@ -159,16 +159,16 @@ fn describe(finding: Finding<'_>, tables: &[TableSpec]) -> LogLine {
             ..describe_record(header.kind, body, tables)
         },
         Finding::End { file, end } => {
-            let (what, how) = match end.what {
+            let (what, how) = match end.kind {
                 EndKind::Sealed => ("end", "sealed, the next segment goes on".to_owned()),
                 EndKind::Marked => ("end", "the end of the log, with its mark".to_owned()),
                 EndKind::Broken(fault) => ("end", format!("ends here: {fault}")),
             };
-            let behind = match end.records_behind {
+            let remainder = match end.records_after {
                 0 => String::new(),
-                count => format!("; {count} records stand behind it, up to {} was durable", end.durable_behind),
+                count => format!("; {count} records stand behind it, up to {} was durable", end.durable_after),
             };
-            let text = format!("{how}; record {} would be next{behind}", end.next);
+            let text = format!("{how}; record {} would be next{remainder}", end.next);
             LogLine { file: file.to_owned(), offset: Some(end.offset), what, text, ..LogLine::default() }
         }
         Finding::Unreadable { file, problem } => {
@@ -241,11 +241,11 @@ fn describe_entry(index: u64, entry: &Entry<Batch>, tables: &[TableSpec]) -> Ent
 }
 
 fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
-    let damage = |why: String| ChangeLine {
+    let damage = |reason: String| ChangeLine {
         revision: 0,
         what: "damage",
         table: String::new(),
-        key: why,
+        key: reason,
         rows: None,
         value_bytes: bytes.len(),
     };

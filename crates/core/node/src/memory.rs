@@ -211,8 +211,8 @@ impl Share {
     /// Charges bytes that are allocated already, even beyond the budget. Later reservations wait until they are freed.
     pub fn charge(&self, bytes: usize) -> Charge {
         let part = self.try_small(bytes).or_else(|| self.try_large(bytes)).unwrap_or_else(|| {
-            self.0.own.take_anyway(bytes);
-            self.0.memory.common.take_anyway(bytes);
+            self.0.own.force_take(bytes);
+            self.0.memory.common.force_take(bytes);
             Part::Common
         });
         self.charge_of(bytes, part)
@@ -321,7 +321,7 @@ impl Charge {
             return;
         }
         let more = bytes - self.bytes;
-        self.share.pools(self.part).into_iter().for_each(|pool| pool.take_anyway(more));
+        self.share.pools(self.part).into_iter().for_each(|pool| pool.force_take(more));
         self.share.0.account.held.fetch_add(more, Ordering::Relaxed);
         self.bytes = bytes;
     }

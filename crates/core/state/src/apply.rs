@@ -107,7 +107,7 @@ impl Applying {
         let delta = Delta::decode(delta)?;
         state.check_delta(&delta)?;
         if delta.claims_revision() {
-            state.claim();
+            state.claim_revision();
         }
         let time_milliseconds = delta.time_milliseconds();
         Ok(Applying { edits: delta.edits().mark(), bulk: None, pending: Pending::default(), time_milliseconds })

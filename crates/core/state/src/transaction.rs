@@ -141,7 +141,7 @@ impl<'a> Transaction<'a> {
     pub fn revision(&mut self) -> u64 {
         if !self.claimed() {
             self.open();
-            self.state.claim();
+            self.state.claim_revision();
         }
         self.state.revision()
     }

@@ -54,8 +54,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
         }
         // A restored ensemble starts at the time of its backup, and lacks the later changes of its origin.
         let Until::UnixMilliseconds(time) = until else { break };
-        let states = listings.iter().flat_map(|listing| points(&listing.objects, chosen.id));
-        let start = states.map(|point| point.unix_milliseconds).min().unwrap_or(0);
+        let snapshots = listings.iter().flat_map(|listing| points(&listing.objects, chosen.id));
+        let start = snapshots.map(|point| point.unix_milliseconds).min().unwrap_or(0);
         if time >= began.unwrap_or(start) || (time >= start && before.changed <= start) {
             break;
         }

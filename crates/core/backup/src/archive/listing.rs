@@ -43,8 +43,8 @@ impl Listing {
 
     /// The last log index of the ensemble `of` that this archive can restore.
     pub(super) fn reach(&self, of: u64) -> Option<u64> {
-        let is_own_state = |object: &&Object| matches!(object, Object::Snapshot { ensemble, .. } if *ensemble == of);
-        self.objects.iter().rfind(is_own_state).map(|state| reach(&self.objects, of, state.last()))
+        let is_own_snapshot = |object: &&Object| matches!(object, Object::Snapshot { ensemble, .. } if *ensemble == of);
+        self.objects.iter().rfind(is_own_snapshot).map(|snapshot| reach(&self.objects, of, snapshot.last()))
     }
 
     /// The names of the objects that are missing after the index `entry`. `None` if no later object is known.

@@ -65,7 +65,7 @@ pub use self::lag::Progress;
 pub use self::object_store::{FolderStore, ObjectStore};
 pub use self::place::Place;
 pub use self::points::{RestorePoint, Until};
-pub use self::restore::{ArchiveState, RestoreError, Restored, restore, states};
+pub use self::restore::{ArchiveSnapshot, RestoreError, Restored, restore, states};
 pub use self::spans::{ArchiveSpan, ArchiveSpans, spans};
 pub(crate) use self::worker::ArchiveWorker;
 use member::codec::{Reader, Writer};

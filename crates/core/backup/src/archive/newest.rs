@@ -17,18 +17,18 @@ const BYTES_MAX: u64 = 4096;
 pub(super) struct Newest {
     /// The leader's time of the last change that the member had applied.
     pub(super) time_milliseconds: u64,
-    pub(super) state: Option<Object>,
+    pub(super) snapshot: Option<Object>,
     pub(super) entries: Option<Object>,
 }
 
 impl Newest {
     pub(super) fn objects(&self) -> impl Iterator<Item = Object> {
-        self.state.into_iter().chain(self.entries)
+        self.snapshot.into_iter().chain(self.entries)
     }
 
     pub(super) fn add(&mut self, object: Object) {
         match object {
-            Object::Snapshot { .. } => self.state = Some(object),
+            Object::Snapshot { .. } => self.snapshot = Some(object),
             Object::Entries { .. } => self.entries = Some(object),
         }
     }

@@ -89,7 +89,7 @@ impl FolderStore {
     ///
     /// # Errors
     /// The folder does not exist, or a system call fails.
-    pub fn look(path: &Path) -> io::Result<FolderStore> {
+    pub fn open_existing(path: &Path) -> io::Result<FolderStore> {
         let folder = Folder::inspect(path).map_err(|error| match &error {
             FolderError::NotOpened { source, .. } => io::Error::new(source.kind(), error),
             FolderError::Locked { .. } => io::Error::other(error),

@@ -33,7 +33,7 @@ impl Place {
             let path = if folder.is_empty() { root.clone() } else { root.join(folder) };
             let store = match writes {
                 true => FolderStore::shared(&path, &mut held.lock().expect(UNPOISONED))?,
-                false => FolderStore::look(&path)?,
+                false => FolderStore::open_existing(&path)?,
             };
             Ok(Box::new(store) as Store)
         };

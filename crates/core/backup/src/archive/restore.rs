@@ -49,13 +49,13 @@ pub enum RestoreError {
         "gap in the backup from entry {} (revision {}){}: missing {missing}",
         before.index,
         before.revision,
-        behind.map_or(String::new(), |behind| format!(" to entry {} (revision {})", behind.index, behind.revision))
+        after.map_or(String::new(), |after| format!(" to entry {} (revision {})", after.index, after.revision))
     )]
-    Hole {
+    Gap {
         /// The last restore point before the gap.
         before: RestorePoint,
         /// The first restore point after the gap, if any.
-        behind: Option<RestorePoint>,
+        after: Option<RestorePoint>,
         /// The names of the objects that would fill the gap.
         missing: String,
     },
@@ -73,7 +73,7 @@ pub enum RestoreError {
 
 /// A snapshot in an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ArchiveState {
+pub struct ArchiveSnapshot {
     /// The ensemble's ID.
     pub ensemble_id: u64,
     /// The index of the last entry in the snapshot.
@@ -90,10 +90,10 @@ pub struct ArchiveState {
 ///
 /// # Errors
 /// The archive cannot be listed.
-pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveState>> {
+pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveSnapshot>> {
     let objects: Vec<Object> = store.list()?.iter().filter_map(|name| Object::parse(name)).collect();
-    let state = |object: &Object| match *object {
-        Object::Snapshot { ensemble, index, revision, time_milliseconds } => Some(ArchiveState {
+    let snapshot = |object: &Object| match *object {
+        Object::Snapshot { ensemble, index, revision, time_milliseconds } => Some(ArchiveSnapshot {
             ensemble_id: ensemble,
             index,
             revision,
@@ -102,7 +102,7 @@ pub fn states(store: &mut dyn ObjectStore) -> io::Result<Vec<ArchiveState>> {
         }),
         Object::Entries { .. } => None,
     };
-    Ok(objects.iter().filter_map(state).collect())
+    Ok(objects.iter().filter_map(snapshot).collect())
 }
 
 /// Restores the state at `until`. Without `ensemble`, it chooses the latest ensemble that covers the target. Among the
@@ -122,18 +122,18 @@ pub fn restore(
     let mut listings = Listing::read_all(place)?;
     let (ensemble, others) = ensemble.map_or_else(|| wanted(&listings, until), |named| Ok((named, Vec::new())))?;
     listings.sort_by_cached_key(|listing| Reverse(listing.reach(ensemble)));
-    let mut first_hole = None;
+    let mut first_gap = None;
     for listing in &listings {
         let Some(start) = choose(&listing.objects, ensemble, until) else { continue };
         let (restored, is_reached) = replay(listing, start, protocols, until)?;
         match if is_reached { Ok(()) } else { check_end(listing, &listings, &restored, until) } {
             Ok(()) => return Ok(Restored { others, ..restored }),
             // Another member's archive may cover this gap.
-            Err(hole @ RestoreError::Hole { .. }) if until != Until::Newest => first_hole = first_hole.or(Some(hole)),
+            Err(gap @ RestoreError::Gap { .. }) if until != Until::Newest => first_gap = first_gap.or(Some(gap)),
             Err(error) => return Err(error),
         }
     }
-    Err(first_hole.unwrap_or_else(|| no_start(&listings, ensemble, until).into()))
+    Err(first_gap.unwrap_or_else(|| no_start(&listings, ensemble, until).into()))
 }
 
 /// Loads the snapshot `start`, and applies entries up to the target or the first gap. The flag is true if the target is
@@ -146,7 +146,7 @@ fn replay(
 ) -> io::Result<(Restored, bool)> {
     let ensemble_id = start.ensemble();
     let from = listing.place.clone();
-    let mut state = read_state(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
+    let mut state = read_snapshot(&mut *from.read()?, start, protocols).map_err(|problem| listing.failure(problem))?;
     let mut last = LogId::new(Term(0), Index(start.last()));
     let mut to_replay = Vec::new();
     let mut reached = start.last();
@@ -182,7 +182,7 @@ fn replay(
     Ok((Restored { state, last: (last.term.0, last.index.0), ensemble_id, from, others: Vec::new() }, is_reached))
 }
 
-fn read_state(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn Protocol>]) -> io::Result<State> {
+fn read_snapshot(store: &mut dyn ObjectStore, object: Object, protocols: &[Arc<dyn Protocol>]) -> io::Result<State> {
     let name = object.name();
     let mut source = BufReader::with_capacity(READ_AHEAD, open(store, &name)?);
     let (meta, state) = load_stream(&mut source, &specs(protocols)).map_err(|problem| named(&name, &problem))?;
@@ -199,9 +199,9 @@ fn check_end(own: &Listing, all: &[Listing], restored: &Restored, until: Until) 
     for listing in std::iter::once(own).chain(all) {
         listing.refuse_renamed(ensemble, end.index)?;
         if let Some(missing) = listing.missing_after(ensemble, end.index) {
-            let states = all.iter().flat_map(|listing| points(&listing.objects, ensemble));
-            let behind = states.filter(|point| point.index > end.index).min_by_key(|point| point.index);
-            return Err(RestoreError::Hole { before: end, behind, missing });
+            let snapshots = all.iter().flat_map(|listing| points(&listing.objects, ensemble));
+            let after = snapshots.filter(|point| point.index > end.index).min_by_key(|point| point.index);
+            return Err(RestoreError::Gap { before: end, after, missing });
         }
     }
     if let Err(problem) = &own.newest {
@@ -236,8 +236,8 @@ fn no_start(listings: &[Listing], ensemble: u64, until: Until) -> io::Error {
     if let Some((listing, object)) = lost {
         return listing.failure(format!("{}: the full copy is missing", object.name()));
     }
-    let states = listings.iter().flat_map(|listing| points(&listing.objects, ensemble));
-    io::Error::other(match states.min_by_key(|point| point.index) {
+    let snapshots = listings.iter().flat_map(|listing| points(&listing.objects, ensemble));
+    io::Error::other(match snapshots.min_by_key(|point| point.index) {
         None => format!("it has no snapshot of cluster {ensemble:016x}. --ensemble selects another cluster"),
         Some(RestorePoint { revision, unix_milliseconds, .. }) => {
             format!(

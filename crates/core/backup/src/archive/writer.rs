@@ -213,8 +213,8 @@ impl ArchiveWriter {
             return Ok(());
         };
         let objects = Outline::read(store)?.objects;
-        let state = points(&objects, progress.ensemble).last();
-        let reached = state.map_or(0, |state| reach(&objects, progress.ensemble, state.index));
+        let snapshot = points(&objects, progress.ensemble).last();
+        let reached = snapshot.map_or(0, |snapshot| reach(&objects, progress.ensemble, snapshot.index));
         if reached < self.saved {
             warn!(
                 "objects of the backup were deleted, writing a full copy. Check the lifecycle rules, and who else writes there"
@@ -256,7 +256,7 @@ impl ArchiveWriter {
         self.newest = Newest::default();
         let real = objects.iter().filter(|object| matches!(object, Object::Snapshot { .. })).chain(&run_ends);
         real.filter(|object| object.ensemble() == ensemble).for_each(|object| self.newest.add(*object));
-        let Some(Object::Snapshot { index, time_milliseconds: newest_snapshot, .. }) = self.newest.state else {
+        let Some(Object::Snapshot { index, time_milliseconds: newest_snapshot, .. }) = self.newest.snapshot else {
             return Ok(None);
         };
         let reached = reach(&objects, ensemble, index);
@@ -270,9 +270,9 @@ impl ArchiveWriter {
         let follows = ends.max().filter(|&end| !self.waiting.is_empty() && self.first <= end + 1);
         // Entries cannot be restored if their full copy was never stored.
         let is_restorable = |&end: &u64| {
-            let state =
+            let snapshot =
                 objects.iter().rfind(|object| matches!(object, Object::Snapshot { index, .. } if *index <= end));
-            state.is_some_and(|state| reach(&objects, ensemble, state.last()) >= end)
+            snapshot.is_some_and(|snapshot| reach(&objects, ensemble, snapshot.last()) >= end)
         };
         let reached = follows.filter(is_restorable).map_or(reached, |end| end.min(reached));
         Ok(Some(Progress { ensemble, reached, newest_snapshot, is_restorable: true }))

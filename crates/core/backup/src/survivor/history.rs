@@ -178,8 +178,8 @@ fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Ent
 
 fn lost_after<S: Storage>(end: LogId, survivors: &[Survivor<S>], known: &Spans) -> Option<LostEntries> {
     let (term, last) = survivors.iter().map(|survivor| survivor.last).max()?;
-    let behind = known.as_slice().iter().filter(|span| span.last > end);
-    let intact = behind.map(|span| span.last.index.ahead_of(span.previous.index.max(end.index))).sum();
+    let later_spans = known.as_slice().iter().filter(|span| span.last > end);
+    let intact = later_spans.map(|span| span.last.index.ahead_of(span.previous.index.max(end.index))).sum();
     let first = end.index.next().0.min(last);
     (LogId::new(Term(term), Index(last)) > end).then_some(LostEntries { first, last, intact })
 }

@@ -152,7 +152,7 @@ async fn the_continuous_backup_gives_every_revision_back() {
             .await;
         running.stop().await;
     }
-    let mut store = FolderStore::look(&archive).unwrap();
+    let mut store = FolderStore::open_existing(&archive).unwrap();
     assert_eq!(archive_states(&mut store).unwrap().len(), 1, "the restarted member continues its archive");
     let begins = archive_states(&mut store).unwrap()[0].revision;
     for (revision, hash) in hashes.into_iter().filter(|(revision, _)| *revision >= begins) {

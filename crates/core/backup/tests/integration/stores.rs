@@ -173,7 +173,8 @@ async fn an_existing_backup_blocks_a_bootstrap_and_can_be_restored_to_the_blocke
     let store = Store::default();
     let first = options(&folder.path().join("first"));
     let second = options(&folder.path().join("second"));
-    let says = |words| move |status: &Status| status.obstacle.as_ref().is_some_and(|why: &String| why.contains(words));
+    let says =
+        |words| move |status: &Status| status.obstacle.as_ref().is_some_and(|reason: &String| reason.contains(words));
     store.lock().is_absent = true;
     let running = start(first.clone(), protocols(), Some(store.options())).await.unwrap();
     wait_for_status(&running.handle(), "the reason", says("cannot check s3://bucket for a backup")).await;

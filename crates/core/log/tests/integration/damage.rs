@@ -279,7 +279,7 @@ fn the_inspector_shows_everything_there_is() {
     let summary = inspect(&mut storage.kill(), |finding| match finding {
         Finding::Record { header, .. } if header.kind == RecordKind::Data => data += 1,
         Finding::Record { header, .. } => own.push(header.kind),
-        Finding::End { end, .. } => ends.push(end.what),
+        Finding::End { end, .. } => ends.push(end.kind),
         Finding::Spare { .. } => spares += 1,
         Finding::Other { file } => {
             assert_eq!(file, "notes.txt");

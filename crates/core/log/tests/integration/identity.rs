@@ -66,8 +66,8 @@ fn every_changed_byte_and_every_shortening_is_found() {
                 let named = matches!(refused, Err(IdentityError::Damaged { .. } | IdentityError::UnknownFormat { .. }));
                 assert!(named, "byte {place}, bit {bit}: {refused:?}");
             }
-            let mended = open_identity(&mut damaged, &member(3)).unwrap();
-            assert_eq!(mended, IdentityFound::Repaired, "byte {place}, bit {bit}");
+            let outcome = open_identity(&mut damaged, &member(3)).unwrap();
+            assert_eq!(outcome, IdentityFound::Repaired, "byte {place}, bit {bit}");
             assert_eq!(open_identity(&mut damaged.crash(1), &member(3)).unwrap(), IdentityFound::Known);
         }
         let mut damaged = storage.fork();

@@ -80,9 +80,9 @@ fn nothing_of_a_purged_segment_is_left_in_a_page_that_is_written_to() {
         if status.generation > full {
             let segment = storage.content(&format!("{:020}.segment", status.generation)).unwrap();
             let touched = (status.position + MARK).next_multiple_of(PAGE).min(status.segment_size);
-            let (written, behind) = segment.split_at(usize::try_from(touched).unwrap());
+            let (written, remainder) = segment.split_at(usize::try_from(touched).unwrap());
             assert!(!holds_old(written), "at {}", status.position);
-            used_before |= holds_old(behind);
+            used_before |= holds_old(remainder);
         }
     }
     assert!(used_before, "the test must reach a recycled segment");

@@ -35,7 +35,7 @@ impl Busy {
         }
     }
 
-    fn look(&mut self) -> &mut MemoryStorage {
+    fn observed(&mut self) -> &mut MemoryStorage {
         self.looks += 1;
         if self.looks.is_multiple_of(self.every) {
             self.append();
@@ -48,19 +48,19 @@ impl Storage for Busy {
     type File = MemoryFile;
 
     fn list(&mut self) -> io::Result<Vec<String>> {
-        self.look().list()
+        self.observed().list()
     }
 
     fn open(&mut self, name: &str) -> io::Result<MemoryFile> {
-        self.look().open(name)
+        self.observed().open(name)
     }
 
     fn length(&mut self, file: &MemoryFile) -> io::Result<u64> {
-        self.look().length(file)
+        self.observed().length(file)
     }
 
     fn read_at(&mut self, file: &MemoryFile, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.look().read_at(file, offset, buffer)
+        self.observed().read_at(file, offset, buffer)
     }
 
     fn create(&mut self, _: &str) -> io::Result<MemoryFile> {

@@ -70,7 +70,7 @@ impl Lone {
         let member =
             Member::restore(options.of_member(false), protocols, Recovered::default(), State::new(&SPECS), now, 1);
         let mut lone = Lone { member, now, submitted: 0, answered: 0, entries: 0 };
-        lone.pass(Timing::default().election_max * 2);
+        lone.advance(Timing::default().election_max * 2);
         lone
     }
 
@@ -101,7 +101,7 @@ impl Lone {
     }
 
     /// Advances the clock in steps of 10 ms, because the member would take a large jump for a pause of its process.
-    pub(crate) fn pass(&mut self, time: Duration) {
+    pub(crate) fn advance(&mut self, time: Duration) {
         const STEP: Duration = Duration::from_millis(10);
         let mut left = time;
         while !left.is_zero() {

@@ -71,7 +71,7 @@ fn keep(member: &mut Lone, leases: &[LeaseId], rounds: usize) -> Cost {
             let renewed = renewed.to_vec();
             cost.keepalives += renewed.len() as u64;
             cost.keeping += timed(|| member.touch(renewed));
-            let tick = timed(|| member.pass(STEP));
+            let tick = timed(|| member.advance(STEP));
             cost.ticks += 1;
             cost.ticking += tick;
             cost.longest_tick = cost.longest_tick.max(tick);

@@ -14,12 +14,12 @@ use super::notice::Held;
 use super::queue::Capacity;
 use super::registry::{Due, Registry};
 
-/// Maximum states in [`Dispatcher::bridge`], one for each compaction while the dispatcher lags. After more compactions,
-/// its watches are lost.
-const BRIDGE_STATES: usize = 16;
+/// Maximum states in [`Dispatcher::retained`], one for each compaction while the dispatcher lags. After more
+/// compactions, its watches are lost.
+const RETAINED_STATES_MAX: usize = 16;
 
-/// Maximum changes that the event loop examines in [`Dispatcher::pass`].
-const PASSED_MAX: usize = 256;
+/// Maximum changes that the event loop examines in [`Dispatcher::skip_unwatched`].
+const SKIPPED_CHANGES_MAX: usize = 256;
 
 /// The work of one step: a change counts one, and so does each watch that it concerns.
 pub(super) const STEP_WORK: usize = 8192;
@@ -42,7 +42,7 @@ pub(super) struct Dispatcher {
     pub(super) guards: OnceLock<Guards>,
     dispatched: watch::Sender<u64>,
     /// Earlier states with undispatched changes that the newest state has compacted.
-    bridge: Mutex<VecDeque<State>>,
+    retained: Mutex<VecDeque<State>>,
 }
 
 impl Dispatcher {
@@ -54,7 +54,7 @@ impl Dispatcher {
             held,
             guards: OnceLock::new(),
             dispatched: watch::Sender::new(0),
-            bridge: Mutex::default(),
+            retained: Mutex::default(),
         }
     }
 
@@ -62,21 +62,25 @@ impl Dispatcher {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// See [`Hub::bridge`](super::Hub::bridge).
-    pub(super) fn bridge(&self, before: &State, newest: &State) {
-        let mut bridge = self.lock_bridge();
-        let reached = bridge.back().map_or(0, State::revision).max(*self.dispatched.borrow());
-        if !newest.has_changes_from(self.table, reached.saturating_add(1)) && bridge.len() < BRIDGE_STATES {
-            bridge.push_back(before.clone());
+    /// See [`Hub::retain_undispatched`](super::Hub::retain_undispatched).
+    pub(super) fn retain_undispatched(&self, before: &State, newest: &State) {
+        let mut retained = self.lock_retained();
+        let reached = retained.back().map_or(0, State::revision).max(*self.dispatched.borrow());
+        if !newest.has_changes_from(self.table, reached.saturating_add(1)) && retained.len() < RETAINED_STATES_MAX {
+            retained.push_back(before.clone());
         }
     }
 
-    /// See [`Hub::pass`](super::Hub::pass).
-    pub(super) fn pass(&self, view: &State) -> bool {
+    /// See [`Hub::skip_unwatched`](super::Hub::skip_unwatched).
+    pub(super) fn skip_unwatched(&self, view: &State) -> bool {
         let Ok(mut registry) = self.registry.try_lock() else { return false };
         if registry.has_watches() {
             let Some(changes) = view.unreclaimed_changes_of(self.table, registry.dispatched + 1) else { return false };
-            if changes.tables().enumerate().any(|(place, table)| place == PASSED_MAX || registry.is_watched(table)) {
+            if changes
+                .tables()
+                .enumerate()
+                .any(|(place, table)| place == SKIPPED_CHANGES_MAX || registry.is_watched(table))
+            {
                 return false;
             }
         }
@@ -93,10 +97,10 @@ impl Dispatcher {
     /// Delivers whole revisions, for about [`STEP_WORK`]. Returns whether it has reached the revision of `view`.
     pub(super) fn step(&self, view: &State, large: LargeRevision) -> bool {
         let mut work = 0;
-        let next = || self.lock_bridge().pop_front();
+        let next = || self.lock_retained().pop_front();
         while let Some(earlier) = next() {
             if !self.hand_out(&earlier, large, &mut work) {
-                self.lock_bridge().push_front(earlier);
+                self.lock_retained().push_front(earlier);
                 return false;
             }
         }
@@ -137,8 +141,8 @@ impl Dispatcher {
         let _ = self.dispatched.subscribe().wait_for(|&dispatched| dispatched >= revision).await;
     }
 
-    fn lock_bridge(&self) -> MutexGuard<'_, VecDeque<State>> {
-        self.bridge.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_retained(&self) -> MutexGuard<'_, VecDeque<State>> {
+        self.retained.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

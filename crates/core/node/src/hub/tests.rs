@@ -171,11 +171,11 @@ fn a_compaction_loses_no_watch_while_the_hub_lags() {
     };
     let shown = fixture.state.clone();
     compact(&mut fixture.state);
-    fixture.hub.bridge(&shown, &fixture.state);
+    fixture.hub.retain_undispatched(&shown, &fixture.state);
     let shown = fixture.state.clone();
     fixture.state.reclaim(usize::MAX);
     let last = put(&mut fixture.state, "busy/c");
-    fixture.hub.bridge(&shown, &fixture.state);
+    fixture.hub.retain_undispatched(&shown, &fixture.state);
     fixture.hub.dispatch(&fixture.state);
     let expected = [(revisions[0], "busy/a"), (revisions[1], "busy/b"), (last, "busy/c")];
     assert_eq!(fixture.taken(), expected.map(|(revision, key)| (revision, BUSY, Some(key.into()))));
@@ -194,16 +194,16 @@ fn only_changes_of_unwatched_tables_skip_the_dispatch() {
         transaction.finish().expect("a row changed");
     };
     put(&mut state, OTHER);
-    assert!(hub.pass(&state) && hub.dispatched() == state.revision());
+    assert!(hub.skip_unwatched(&state) && hub.dispatched() == state.revision());
     put(&mut state, TABLE);
     put(&mut state, OTHER);
-    assert!(!hub.pass(&state), "the change before the last one is not dispatched yet");
+    assert!(!hub.skip_unwatched(&state), "the change before the last one is not dispatched yet");
     hub.dispatch(&state);
     assert!(matches!(mailbox.try_recv(), Some(Delivery::Changes { revision, .. }) if revision == state.revision() - 1));
     mailbox.unwatch(BUSY);
     mailbox.watch(OTHER, Interest::Prefix(Bytes::new()), QUIET);
     put(&mut state, TABLE);
-    assert!(hub.pass(&state), "its last watch is gone");
+    assert!(hub.skip_unwatched(&state), "its last watch is gone");
 }
 
 /// A table of another protocol.
@@ -337,7 +337,7 @@ fn a_huge_revision_delays_no_other_protocol() {
     runtime.spawn_blocking(move || allowed.recv());
     runtime.spawn(hub.clone().follow(published));
     runtime.block_on(async {
-        assert!(!hub.pass(&state));
+        assert!(!hub.skip_unwatched(&state));
         neighbour.settled(huge).await;
         for _ in 0..2 {
             let small = fill(&mut state, NEIGHBOUR, "key", 1, 0);

@@ -60,7 +60,7 @@ impl Pool {
         self.waiters.load(SeqCst)
     }
 
-    pub(super) fn take_anyway(&self, bytes: usize) {
+    pub(super) fn force_take(&self, bytes: usize) {
         self.held.fetch_add(bytes, SeqCst);
     }
 

@@ -66,7 +66,7 @@ impl Display for RaftRefusal {
             Self::Transferring { to } => write!(f, "leadership is being handed over to {to}"),
             Self::NotReady => f.write_str("the leader has not committed an entry of its term yet"),
             Self::ChangeInFlight => f.write_str("another membership change is in progress"),
-            Self::Invalid(why) => write!(f, "invalid membership: {why}"),
+            Self::Invalid(reason) => write!(f, "invalid membership: {reason}"),
             Self::NotCaughtUp(id) => write!(f, "{id} is not caught up; add it as a learner first"),
             Self::WouldLoseQuorum { healthy, needed } => {
                 write!(f, "only {healthy} of the new voters are alive and caught up, {needed} are needed")

@@ -179,8 +179,8 @@ impl<P: Payload> Raft<P> {
             }
             // A voter keeps its older term when it responds to a pre-vote or refuses a vote, so these still count.
             Message::PreVoteResponse { asked, refusal } => self.handle_pre_vote_response(from, *asked, *refusal),
-            Message::RequestVoteResponse { asked, refusal: Some(why) } => {
-                self.handle_vote_response(from, *asked, Some(*why));
+            Message::RequestVoteResponse { asked, refusal: Some(reason) } => {
+                self.handle_vote_response(from, *asked, Some(*reason));
             }
             _ => {}
         }

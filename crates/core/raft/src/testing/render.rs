@@ -26,8 +26,8 @@ fn message<P: Display>(message: &Message<P>) -> String {
     match message {
         Message::PreVote { last } => format!("PreVote: would you vote for me? my log ends at {last}"),
         Message::PreVoteResponse { refusal: None, .. } => "PreVoteResponse: I would vote for you".into(),
-        Message::PreVoteResponse { refusal: Some(why), .. } => {
-            format!("PreVoteResponse: I would not vote for you: {why}")
+        Message::PreVoteResponse { refusal: Some(reason), .. } => {
+            format!("PreVoteResponse: I would not vote for you: {reason}")
         }
         Message::RequestVote { last, transfer } => {
             format!(
@@ -36,8 +36,8 @@ fn message<P: Display>(message: &Message<P>) -> String {
             )
         }
         Message::RequestVoteResponse { refusal: None, .. } => "RequestVoteResponse: you have my vote".into(),
-        Message::RequestVoteResponse { refusal: Some(why), .. } => {
-            format!("RequestVoteResponse: you do not have my vote: {why}")
+        Message::RequestVoteResponse { refusal: Some(reason), .. } => {
+            format!("RequestVoteResponse: you do not have my vote: {reason}")
         }
         Message::AppendEntries { previous, entries: none, commit } if none.is_empty() => {
             format!("AppendEntries: do you have {previous}? committed to {commit}")

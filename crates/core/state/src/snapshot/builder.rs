@@ -48,9 +48,9 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
         take: F,
     ) -> Result<SnapshotBuilder<F>, E> {
         let count = |spec: &TableSpec| rows.get(&spec.id).copied().unwrap_or_default();
-        let mut claims: Vec<TableHeader> = tables.iter().map(|spec| TableHeader::new(spec, count(spec))).collect();
-        claims.retain(|claim| !claim.id.is_optional() || claim.rows > 0);
-        claims.sort_by_key(|claim| claim.id);
+        let mut headers: Vec<TableHeader> = tables.iter().map(|spec| TableHeader::new(spec, count(spec))).collect();
+        headers.retain(|header| !header.id.is_optional() || header.rows > 0);
+        headers.sort_by_key(|header| header.id);
         let mut builder = SnapshotBuilder {
             take,
             chain: ChainWriter::default(),
@@ -61,7 +61,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
             hash: RunningHash::default(),
             bytes: 0,
         };
-        let begin = Begin { revision, compacted: revision, time_milliseconds, tables: claims, own_points: Vec::new() };
+        let begin = Begin { revision, compacted: revision, time_milliseconds, tables: headers, own_points: Vec::new() };
         put_begin(&mut builder.block, Formats::default(), &begin);
         builder.close(BEGIN)?;
         Ok(builder)

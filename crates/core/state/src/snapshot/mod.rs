@@ -117,12 +117,12 @@ pub enum Corrupt {
     #[error("the snapshot has table {0}, which this program does not know or keeps differently")]
     Table(TableId),
     /// A block contradicts itself or an earlier block.
-    #[error("block {sequence} of the snapshot is inconsistent: {what}")]
+    #[error("block {sequence} of the snapshot is inconsistent: {reason}")]
     Inconsistent {
         /// The block's sequence number.
         sequence: u32,
         /// A description of the contradiction.
-        what: &'static str,
+        reason: &'static str,
     },
     /// The stream ended before its last block.
     #[error("truncated snapshot: it ends after {0} blocks")]
@@ -183,7 +183,7 @@ impl BlockError {
     fn of_block(self, sequence: u32) -> Corrupt {
         match self {
             BlockError::Decode => Corrupt::Length(sequence),
-            BlockError::Inconsistent(what) => Corrupt::Inconsistent { sequence, what },
+            BlockError::Inconsistent(reason) => Corrupt::Inconsistent { sequence, reason },
             BlockError::Table(table) => Corrupt::Table(table),
             BlockError::Version(version) => Corrupt::Version(version),
         }

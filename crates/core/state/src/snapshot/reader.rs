@@ -109,7 +109,7 @@ impl Restore {
     fn rows(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
         let id = TableId(input.byte()?);
         let position = self.state.catalog().position(id).ok_or(BlockError::Table(id))?;
-        require(self.tables.iter().any(|claim| claim.id == id), "it has rows of a table it did not announce")?;
+        require(self.tables.iter().any(|header| header.id == id), "it has rows of a table it did not announce")?;
         match &self.loading {
             Some(loading) if loading.position() == position => {}
             Some(loading) if loading.position() > position => {
@@ -151,8 +151,8 @@ impl Restore {
         require(self.feed.is_complete(), "a revision has fewer changes than it announced")?;
         require(leases == self.state.lease_store().len() as u64, "leases are missing")?;
         require(changes == self.feed.changes(), "changes are missing")?;
-        for claim in &self.tables {
-            require(claim.rows == self.state.len(claim.id) as u64, "rows are missing")?;
+        for header in &self.tables {
+            require(header.rows == self.state.len(header.id) as u64, "rows are missing")?;
         }
         Ok(())
     }

@@ -92,12 +92,12 @@ impl Blocks {
         // Empty optional tables are left out, so that older releases, which lack them, can read the snapshot.
         let tables = self.state.specs().iter().zip(self.state.tables());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
-        let claim = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);
+        let header = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);
         let revision = self.state.revision();
         let compacted = self.state.shared_compaction_point();
         let time_milliseconds = self.state.time_milliseconds();
         let own_points = self.state.own_points().collect();
-        let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(claim).collect(), own_points };
+        let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(header).collect(), own_points };
         put_begin(block, self.state.formats(), &begin);
         self.next = Position::Rows { position: 0, after: None };
         BEGIN

@@ -21,7 +21,7 @@ use crate::table::{History, TableId, weight};
 
 impl State {
     /// Starts the next revision. The following row changes belong to it.
-    pub(crate) fn claim(&mut self) {
+    pub(crate) fn claim_revision(&mut self) {
         self.revision += 1;
     }
 

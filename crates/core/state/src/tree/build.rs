@@ -109,7 +109,7 @@ pub(super) fn grow<V>(
 pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index: usize) -> Slot<V> {
     let before = &branch.slots()[..index];
     let after = &branch.slots()[index + 1..];
-    let removed = branch.slots()[index].bytes();
+    let removed = branch.slots()[index].shallow_copy();
     let mut head = branch.head;
     let new = if head.is_wide() {
         let mut bytes = branch.byte_list();
@@ -129,11 +129,11 @@ pub(super) fn shrink<V>(version: &mut Version<V>, branch: &mut Branch<V>, index:
 /// Discards a branch's node, and returns its terminal and its other slots.
 pub(super) fn take_apart<V>(version: &mut Version<V>, branch: Branch<V>) -> (Option<Slot<V>>, KeyedSlots<V>) {
     let head = branch.head;
-    let terminal = head.is_terminal().then(|| branch.slots()[0].bytes());
+    let terminal = head.is_terminal().then(|| branch.slots()[0].shallow_copy());
     let slots = (head.terminals()..branch.slots().len())
         .map(|index| {
             let byte = branch.byte(index).expect("only the first slot is the terminal");
-            (byte, branch.slots()[index].bytes())
+            (byte, branch.slots()[index].shallow_copy())
         })
         .collect();
     version.discard_branch(branch);

@@ -76,11 +76,11 @@ impl<V> NodeLink<V> {
         let length = u8::try_from(node.raw_slots.len()).expect("no node has more than 255 slots");
         let mut left = &mut node.raw_slots[..];
         for part in parts {
-            let (room, behind) = left.split_at_mut(part.len());
+            let (room, remainder) = left.split_at_mut(part.len());
             // SAFETY: `room` has the length of `part`, and is a separate allocation. Slots have no drop code, and by
             // rule 3 only one of all copies is ever released.
             unsafe { ptr::copy_nonoverlapping(part.as_ptr(), room.as_mut_ptr().cast(), part.len()) };
-            left = behind;
+            left = remainder;
         }
         assert!(left.is_empty(), "a node is filled");
         // All slots are initialised now. `Node` is `repr(C)`, so its layout is the same with and without `MaybeUninit`.
@@ -261,7 +261,7 @@ impl<V> Deref for StoredValue<V> {
 
 impl<V> Slot<V> {
     /// A bitwise copy of the slot, which does not touch its children; see rule 3.
-    pub(super) fn bytes(&self) -> Self {
+    pub(super) fn shallow_copy(&self) -> Self {
         // SAFETY: slots have no drop code, and by rule 3 only one of all copies is ever released.
         unsafe { ptr::read(self) }
     }

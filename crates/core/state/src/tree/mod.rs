@@ -82,7 +82,7 @@ impl<V> Clone for Tree<V> {
         if let Some(version) = &self.version {
             version.flush();
         }
-        Tree { root: self.root.bytes(), version: self.version.clone() }
+        Tree { root: self.root.shallow_copy(), version: self.version.clone() }
     }
 }
 

@@ -73,7 +73,7 @@ fn join<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>) {
         unreachable!("the edge ends at a branch");
     };
     label.extend(node.byte(0));
-    let only = node.slots()[0].bytes();
+    let only = node.slots()[0].shallow_copy();
     version.discard_branch(node);
     let target = take_edge(version, only, &mut label);
     *slot = edge(version.stamp(), &label, target);
@@ -96,7 +96,7 @@ fn remove_from_partition<V: Value>(version: &mut Version<V>, slot: &mut Slot<V>,
     let removed = if partition.slots().len() == 1 {
         let partition = *partition;
         shrink(version, partitioned, index);
-        let removed = partition.slots()[leaf].bytes();
+        let removed = partition.slots()[leaf].shallow_copy();
         version.discard_branch(partition);
         removed
     } else {

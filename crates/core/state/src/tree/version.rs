@@ -281,7 +281,7 @@ fn free_made<V>(root: Slot<V>, parent: Stamp) -> Vec<V> {
             }
             Slot::Branch { branch, .. } | Slot::LongBranch { branch, .. } => {
                 if branch.stamp() > parent {
-                    waiting.extend(branch.slots().iter().map(Slot::bytes));
+                    waiting.extend(branch.slots().iter().map(Slot::shallow_copy));
                     drop(branch.node.reclaim());
                 }
             }

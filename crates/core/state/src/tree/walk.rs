@@ -133,12 +133,12 @@ impl<'a, V: Value> Walk<'a, V> {
     /// Moves to the leaf with the zero-based index `before` in the current subtree, or nowhere.
     pub(super) fn nth(&mut self, mut before: usize) {
         while let Some(Here::Branch(node)) = self.here {
-            let holds_it = |slot: &Slot<V>| {
+            let is_match = |slot: &Slot<V>| {
                 let skipped = before >= slot.count();
                 before -= if skipped { slot.count() } else { 0 };
                 !skipped
             };
-            match node.slots().iter().position(holds_it) {
+            match node.slots().iter().position(is_match) {
                 Some(index) => self.enter(node, index),
                 None => self.here = None,
             }

@@ -36,7 +36,7 @@ fn identities(text: &str) -> std::io::Result<Identities> {
 fn stores(public: &[String], secret: &str) -> (TempDir, Box<dyn ObjectStore>, Box<dyn ObjectStore>) {
     let folder = tempfile::tempdir().unwrap();
     let writer = Recipients::parse(public).unwrap().wrap(Box::new(FolderStore::open(folder.path()).unwrap()));
-    let reader = identities(secret).unwrap().wrap(Box::new(FolderStore::look(folder.path()).unwrap()));
+    let reader = identities(secret).unwrap().wrap(Box::new(FolderStore::open_existing(folder.path()).unwrap()));
     (folder, writer, reader)
 }
 

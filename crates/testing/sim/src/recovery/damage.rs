@@ -122,7 +122,7 @@ fn has_end_of_log(machine: &Machine) -> bool {
     let mut is_open = false;
     let read = inspect(&mut machine.folder.disk.handles()[0], |finding| {
         if let Finding::End { end, .. } = finding {
-            is_open = end.what != log::inspect::EndKind::Sealed || end.records_behind > 0;
+            is_open = end.kind != log::inspect::EndKind::Sealed || end.records_after > 0;
         }
     });
     read.is_ok() && is_open

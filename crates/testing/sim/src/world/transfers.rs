@@ -136,7 +136,7 @@ impl Transfers {
             }
             Progress::Broke(at, error) => {
                 recorder.coverage().count("snapshots whose connection broke");
-                sending.stage = if sending.attempts.broke(at) { Stage::Dialling } else { Stage::GivenUp };
+                sending.stage = if sending.attempts.record_failure(at) { Stage::Dialling } else { Stage::GivenUp };
                 let step = match sending.stage {
                     Stage::GivenUp => SnapshotTransferStep::Failed { why: error },
                     _ => SnapshotTransferStep::Broke { at, why: error },

@@ -111,7 +111,7 @@ impl World {
         if let Some(published) = effects.publish
             && let Some(process) = &mut host.process
         {
-            process.hub.bridge(&process.published.state, &published.state);
+            process.hub.retain_undispatched(&process.published.state, &published.state);
             process.published = published;
             self.hosts.dispatch_soon(id, self.clients.mode().slow_hubs, &mut self.scheduler);
             self.hosts.written_over(id, &self.observer, &mut self.recorder);

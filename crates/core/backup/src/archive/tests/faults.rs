@@ -229,7 +229,7 @@ impl Simulation {
                 assert_eq!(found.state.hash(), self.state_after[&found.last.1].2, "entry {}", found.last.1);
             }
             // The archive has entries after a gap, but their full copy was never stored. The restore reports the gap.
-            Err(RestoreError::Hole { before, behind: None, .. }) => {
+            Err(RestoreError::Gap { before, after: None, .. }) => {
                 assert!(
                     Some(before.index) >= newest,
                     "it ends at {before:?}, and {newest:?} was reported as backed up"
@@ -263,10 +263,10 @@ impl Simulation {
         let (_, time, hash) = self.state_after[&index];
         match restored(store, Until::UnixMilliseconds(time)) {
             Ok(found) => assert_eq!(found.state.hash(), hash, "entry {index}"),
-            Err(RestoreError::Hole { before, behind, .. }) => {
-                let end = behind.map_or(newest + 1, |behind| behind.index);
-                assert!((before.index..end).contains(&index), "entry {index}: {before:?} {behind:?}");
-                assert!(behind.is_some() || index == newest, "a snapshot follows every gap before entry {newest}");
+            Err(RestoreError::Gap { before, after, .. }) => {
+                let end = after.map_or(newest + 1, |after| after.index);
+                assert!((before.index..end).contains(&index), "entry {index}: {before:?} {after:?}");
+                assert!(after.is_some() || index == newest, "a snapshot follows every gap before entry {newest}");
                 self.cover("holes named");
             }
             Err(RestoreError::Ended { end }) => panic!("entry {index} was reported as backed up: {end:?}"),
@@ -284,7 +284,7 @@ fn finish(writer: &mut ArchiveWriter, store: &mut dyn ObjectStore, copy: FullCop
     result.map(drop)
 }
 
-pub(super) fn put_state(writer: &mut ArchiveWriter, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
+pub(super) fn put_snapshot(writer: &mut ArchiveWriter, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
     let copy = writer.begin_copy(view);
     finish(writer, store, copy)
 }
@@ -326,13 +326,13 @@ fn a_snapshot_ahead_of_the_uploaded_entries_causes_no_gap() {
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("the in-memory store never fails");
-    put_state(&mut writer, &mut store, &first).expect("the in-memory store never fails");
+    put_snapshot(&mut writer, &mut store, &first).expect("the in-memory store never fails");
     // Under load, a snapshot becomes due before the writer has received all entries that it covers.
     take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
     writer.put_entries(&mut store, &ahead).expect("the in-memory store never fails");
     assert!(writer.is_copy_due(&ahead), "the interval has passed");
-    put_state(&mut writer, &mut store, &ahead).expect("the in-memory store never fails");
+    put_snapshot(&mut writer, &mut store, &ahead).expect("the in-memory store never fails");
     take(&mut writer, &entries, 11..=40);
     writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("the in-memory store never fails");
     for (_, state) in &entries {
@@ -354,7 +354,7 @@ fn entries_stay_pending_while_the_store_is_full() {
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
     writer.put_entries(&mut store, &first).expect("there is room");
-    put_state(&mut writer, &mut store, &first).expect("there is room");
+    put_snapshot(&mut writer, &mut store, &first).expect("there is room");
     folder.set_capacity(Some(0));
     for number in 2..=20 {
         take(&mut writer, &entries, number..=number);

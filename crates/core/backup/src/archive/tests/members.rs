@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::newest::{NEWEST, Newest};
 use super::super::writer::ArchiveWriter;
-use super::faults::{entries, put_state, take, writer};
+use super::faults::{entries, put_snapshot, take, writer};
 use super::*;
 use crate::BackupOptions;
 
@@ -21,7 +21,7 @@ fn write(writer: &mut ArchiveWriter, store: &mut Memory, log: &Log, numbers: std
         let view = view_at(log, number);
         writer.put_entries(store, &view).unwrap();
         if writer.is_copy_due(&view) {
-            put_state(writer, store, &view).unwrap();
+            put_snapshot(writer, store, &view).unwrap();
         }
     }
 }
@@ -79,7 +79,7 @@ fn a_restore_uses_the_longest_archive_and_never_falls_back_to_a_shorter_one() {
 fn an_earlier_cluster_does_not_stand_in_for_one_whose_objects_are_gone() {
     let mut store = member(&entries(3), 1..=3);
     let gone = Object::Snapshot { ensemble: 7, index: 1, revision: 1, time_milliseconds: 0 };
-    let newest = Newest { time_milliseconds: 9000, state: Some(gone), entries: None };
+    let newest = Newest { time_milliseconds: 9000, snapshot: Some(gone), entries: None };
     store.0.insert(NEWEST.into(), newest.encode().to_vec());
     assert!(refusal(&store).contains(&gone.name()), "{}", refusal(&store));
 }
@@ -114,7 +114,7 @@ fn a_member_that_caught_up_by_a_snapshot_backs_it_up_although_no_entry_follows()
     writer.expect_no_entries();
     writer.put_entries(&mut store, &idle).unwrap();
     assert!(writer.is_copy_due(&idle));
-    put_state(&mut writer, &mut store, &idle).unwrap();
+    put_snapshot(&mut writer, &mut store, &idle).unwrap();
     assert_eq!(writer.saved(), 15);
     write(&mut writer, &mut store, &log, 16..=20);
     assert_eq!(states(&mut store).unwrap().len(), 2, "the next entries follow that copy");
@@ -199,7 +199,7 @@ fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
         store.0.retain(|name, _| !name.ends_with(deleted));
         writer.verify(&mut store).unwrap();
         assert!(writer.is_copy_due(&idle) && writer.saved() < 10, "{deleted}");
-        put_state(&mut writer, &mut store, &idle).unwrap();
+        put_snapshot(&mut writer, &mut store, &idle).unwrap();
         write(&mut writer, &mut store, &log, 11..=20);
         assert_eq!(restored(&store, Until::Newest).unwrap().state.hash(), log[19].1.hash(), "{deleted}");
     }
@@ -254,7 +254,7 @@ fn a_full_copy_with_a_future_time_does_not_block_later_copies() {
     let mut transaction = ahead.begin(1 << 40);
     transaction.put(TABLE, b"in", b"the future", LeaseId::NONE);
     transaction.finish().unwrap();
-    put_state(&mut writer, &mut store, &view(&ahead, 2)).unwrap();
+    put_snapshot(&mut writer, &mut store, &view(&ahead, 2)).unwrap();
     write(&mut writer, &mut store, &log, 3..=3);
     assert_eq!(states(&mut store).unwrap().len(), 2);
     assert!(!writer.is_copy_due(&view_at(&log, 3)));

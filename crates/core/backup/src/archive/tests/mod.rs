@@ -111,7 +111,7 @@ fn history() -> (Memory, Vec<State>) {
     let mut entries: Vec<Entry<Batch>> = Vec::new();
     for index in 0..20u64 {
         if index % 8 == 0 {
-            put_state(&mut store, index, &state);
+            put_snapshot(&mut store, index, &state);
         }
         let mut deltas = Vec::new();
         for number in index * 3..index * 3 + 3 {
@@ -131,7 +131,7 @@ fn history() -> (Memory, Vec<State>) {
     (store, states)
 }
 
-fn put_state(store: &mut Memory, index: u64, state: &State) {
+fn put_snapshot(store: &mut Memory, index: u64, state: &State) {
     let revision = state.revision();
     let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: ENSEMBLE, index, revision, time_milliseconds }.name();
@@ -231,10 +231,10 @@ fn a_target_in_a_gap_is_refused_with_the_nearest_restore_points() {
         [Until::Revision(29), Until::Revision(48), Until::UnixMilliseconds(27_000), Until::UnixMilliseconds(47_999)]
     {
         match restored(&store, until) {
-            Err(RestoreError::Hole { before, behind: Some(behind), missing }) => {
+            Err(RestoreError::Gap { before, after: Some(after), missing }) => {
                 assert_eq!(missing, lost);
                 assert_eq!((before.index, before.revision, before.unix_milliseconds), (9, 28, 27_000), "{until:?}");
-                assert_eq!((behind.index, behind.revision, behind.unix_milliseconds), (16, 49, 48_000), "{until:?}");
+                assert_eq!((after.index, after.revision, after.unix_milliseconds), (16, 49, 48_000), "{until:?}");
             }
             other => panic!("{until:?}: {:?}", other.map(|found| found.last)),
         }
@@ -246,13 +246,13 @@ fn a_target_in_a_gap_is_refused_with_the_nearest_restore_points() {
         (Until::UnixMilliseconds(48_000), 48),
         (Until::Newest, 60),
     ] {
-        let found = restored(&store, until).unwrap_or_else(|why| panic!("{until:?}: {why}"));
+        let found = restored(&store, until).unwrap_or_else(|reason| panic!("{until:?}: {reason}"));
         assert_eq!(found.state.hash(), states[at].hash(), "{until:?}");
     }
     let lost = Object::Entries { ensemble: ENSEMBLE, first: 16, last: 18 }.name();
     store.remove(&lost).expect("the object exists");
     let refused = restored(&store, Until::Newest).err().expect("a gap precedes the newest entries");
-    assert!(matches!(refused, RestoreError::Hole { before, behind: None, .. } if before.index == 16), "{refused}");
+    assert!(matches!(refused, RestoreError::Gap { before, after: None, .. } if before.index == 16), "{refused}");
 }
 
 #[test]

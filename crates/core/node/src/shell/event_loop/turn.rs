@@ -287,9 +287,9 @@ impl Core {
         }
         // Watchers come after replies: an event of a later revision must not overtake the reply of an earlier one.
         if let Some(view) = published {
-            let is_watched = !self.shared.hub.pass(&view);
+            let is_watched = !self.shared.hub.skip_unwatched(&view);
             if is_watched {
-                self.shared.hub.bridge(&self.published.borrow(), &view);
+                self.shared.hub.retain_undispatched(&self.published.borrow(), &view);
             }
             replaced = Some(replace_view(&self.published, view, is_watched));
         }

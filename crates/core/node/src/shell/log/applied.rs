@@ -19,7 +19,7 @@ const WAITING_BYTES_MAX: usize = 1 << 20;
 /// Maximum queued ranges. Each term needs one. Entries beyond them are dropped.
 const RANGES_MAX: usize = 1024;
 /// An entry may be applied before this member's disk has it. The reader then looks again after this time.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// How long the reader waits for the disk after the member has stopped.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNPOISONED: &str = "no holder of the queue panics";
@@ -148,14 +148,14 @@ impl AppliedEntries {
                 drop(waiting);
                 let entries = log
                     .read(&range)
-                    .inspect_err(|why| warn!("the backup cannot read log entry {}: {why}", range.first.index));
+                    .inspect_err(|reason| warn!("the backup cannot read log entry {}: {reason}", range.first.index));
                 self.0.lock().fetched(&entries.unwrap_or_default());
             } else if waiting.stopped.is_some_and(|at| range.is_none() || at.elapsed() >= LAST_WRITE_TIMEOUT) {
                 return Err(RecvTimeoutError::Disconnected);
             } else if left.is_zero() {
                 return Err(RecvTimeoutError::Timeout);
             } else {
-                drop(self.0.changed.wait_timeout(waiting, if range.is_some() { LOOK_AGAIN } else { left }));
+                drop(self.0.changed.wait_timeout(waiting, if range.is_some() { RETRY_INTERVAL } else { left }));
             }
         }
     }

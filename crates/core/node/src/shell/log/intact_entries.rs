@@ -13,7 +13,7 @@ use raft::{Body, Entries, Fetch, Index, LogId, Membership, Span, Spans, Write};
 use super::collector::Collector;
 
 /// Bytes of log between two indexed records. A read scans up to this much before its first entry.
-pub(super) const PLACE_EVERY: u64 = 64 << 10;
+pub(super) const INDEX_INTERVAL_BYTES: u64 = 64 << 10;
 
 /// The intact entries of some segments of one folder. The index has one item for each 64 KiB, term and gap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl IntactEntries {
             let span = Span { previous, last: LogId::new(entry.term, previous.index.next()) };
             match places.last_mut() {
                 Some((near, at))
-                    if near.last == previous && previous.term == entry.term && offset < *at + PLACE_EVERY =>
+                    if near.last == previous && previous.term == entry.term && offset < *at + INDEX_INTERVAL_BYTES =>
                 {
                     near.last = span.last;
                 }

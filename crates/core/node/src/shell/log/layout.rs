@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use log::{Place, Sequence};
 use raft::{Index, LogId, Write};
 
-use super::intact_entries::{IntactEntries, PLACE_EVERY};
+use super::intact_entries::{INDEX_INTERVAL_BYTES, IntactEntries};
 use crate::Batch;
 use member::DurableMark;
 
@@ -82,7 +82,7 @@ pub(in crate::shell) struct Layout {
     /// The record with the newest base, and the index of that base.
     pub(in crate::shell) base: Option<(Sequence, Index)>,
     /// The ballot, the last entry and the commit that result from all records.
-    pub(in crate::shell) promise: DurableMark,
+    pub(in crate::shell) mark: DurableMark,
     /// A record that marks acknowledged entries as missing, and the last of them. `None` once they are restored.
     pub(in crate::shell) missing: Option<(Sequence, LogId)>,
 }
@@ -91,17 +91,17 @@ impl Layout {
     /// Registers an appended record.
     pub(in crate::shell) fn add(&mut self, place: Place, write: &Write<Batch>) {
         let sequence = place.sequence;
-        self.promise.add(write);
-        self.missing = self.missing.filter(|&(_, lost)| self.promise.last < lost);
+        self.mark.add(write);
+        self.missing = self.missing.filter(|&(_, lost)| self.mark.last < lost);
         let base = write.base.as_ref().map(|base| (sequence, base.last.index));
         self.base = base.filter(|&(_, at)| self.base.is_none_or(|(_, newest)| newest <= at)).or(self.base);
         let previous = write.previous.index;
         let Places { records, end, set_aside, .. } = &mut *self.index.lock();
         set_aside.note_written(write);
-        *end = (sequence, self.promise.last);
+        *end = (sequence, self.mark.last);
         while records.pop_if(|(_, before)| *before >= previous).is_some() {}
         let is_near = |(last, _): &(Place, Index)| {
-            last.generation == place.generation && place.offset < last.offset + PLACE_EVERY
+            last.generation == place.generation && place.offset < last.offset + INDEX_INTERVAL_BYTES
         };
         if !records.last().is_some_and(is_near) {
             records.push((place, previous));
@@ -110,7 +110,7 @@ impl Layout {
 
     /// Registers a record that marks the entries up to `lost` as missing.
     pub(in crate::shell) fn add_missing(&mut self, sequence: Sequence, lost: LogId) {
-        self.missing = Some((sequence, lost)).filter(|_| self.promise.last < lost);
+        self.missing = Some((sequence, lost)).filter(|_| self.mark.last < lost);
     }
 
     /// The last acknowledged entry, while the log has not reached it again.

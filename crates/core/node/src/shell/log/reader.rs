@@ -36,8 +36,8 @@ impl LogIndex {
         if let Err(OpenError::Damaged { file, .. }) = &read {
             log::generation_of(file).into_iter().for_each(|generation| self.note_damage(generation));
         }
-        let why = || read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into());
-        collector.finish().ok_or_else(why)
+        let reason = || read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into());
+        collector.finish().ok_or_else(reason)
     }
 }
 

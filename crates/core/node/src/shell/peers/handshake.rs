@@ -101,8 +101,8 @@ pub(super) enum HandshakeError {
     /// The listener supports only version 3 of the greeting.
     #[error("the peer runs an older version: {0}")]
     Older(String),
-    #[error("version mismatch: the version of member {} {why}. Upgrade that member", id_of(*.from))]
-    Release { from: NodeId, why: String },
+    #[error("version mismatch: the version of member {} {reason}. Upgrade that member", id_of(*.from))]
+    Release { from: NodeId, reason: String },
     #[error(
         "wrong member: the peer expected member {} of ensemble {:?}, this is member {} of ensemble {:?}. Check members.peer",
         handshake.to.0, handshake.ensemble, own.0, ensemble
@@ -128,13 +128,13 @@ pub(super) enum HandshakeError {
     )]
     OtherBeginning(NodeId),
     #[error(
-        "{OTHER_FOLDER} {} changed: {why}. If its disk was lost, remove the member and add it again with an empty data \
-         folder",
+        "{OTHER_FOLDER} {} changed: {reason}. If its disk was lost, remove the member and add it again with an empty \
+         data folder",
         id_of(*from)
     )]
-    NotItself { from: NodeId, why: PeerIdentityError },
-    #[error("cannot accept member {} yet: {why}. Check the disk of the member that refuses", id_of(*from))]
-    Unsaved { from: NodeId, why: PeerIdentityError },
+    NotItself { from: NodeId, reason: PeerIdentityError },
+    #[error("cannot accept member {} yet: {reason}. Check the disk of the member that refuses", id_of(*from))]
+    Unsaved { from: NodeId, reason: PeerIdentityError },
     #[error(
         "member number mismatch: member {} is number {} here, and number {} in the ensemble. If the member was removed before, \
          start it with an empty data folder", id_of(*own), own.0, number.0
@@ -149,10 +149,10 @@ pub(super) enum HandshakeError {
 impl HandshakeError {
     /// The error for a failed check of the dialler's data folder. The dialler concludes from `NotItself` that this
     /// member has data, so a failed write gets another error, after which the dialler just retries.
-    pub(super) fn of_identity(from: NodeId, why: PeerIdentityError) -> HandshakeError {
-        match why {
-            PeerIdentityError::OtherFolder { .. } => HandshakeError::NotItself { from, why },
-            PeerIdentityError::Unwritten(_) => HandshakeError::Unsaved { from, why },
+    pub(super) fn of_identity(from: NodeId, reason: PeerIdentityError) -> HandshakeError {
+        match reason {
+            PeerIdentityError::OtherFolder { .. } => HandshakeError::NotItself { from, reason },
+            PeerIdentityError::Unwritten(_) => HandshakeError::Unsaved { from, reason },
         }
     }
 }
@@ -162,8 +162,8 @@ impl Handshake {
     /// existing ensemble expects a higher number at this address. That number must have this member's ID, unless
     /// `any_id` is set.
     pub(super) fn gives_number_to(&self, own: NodeId, any_id: bool) -> bool {
-        let is_meant = id_of(self.to) == id_of(own) || (any_id && self.knows_ensemble());
-        self.to > own && is_meant && self.ensemble_id != 0
+        let is_addressee = id_of(self.to) == id_of(own) || (any_id && self.knows_ensemble());
+        self.to > own && is_addressee && self.ensemble_id != 0
     }
 
     /// Whether the dialler belongs to an ensemble that exists.
@@ -389,7 +389,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_at_the_first_handshake_is_not_reported_as_a_changed_data_folder() {
-        let says_changed = |why| HandshakeError::of_identity(NodeId(2), why).to_string().starts_with(OTHER_FOLDER);
+        let says_changed =
+            |reason| HandshakeError::of_identity(NodeId(2), reason).to_string().starts_with(OTHER_FOLDER);
         assert!(says_changed(PeerIdentityError::OtherFolder { known: 1, found: 2 }));
         assert!(!says_changed(PeerIdentityError::Unwritten(std::io::ErrorKind::StorageFull.into())));
     }
@@ -494,7 +495,7 @@ mod tests {
             let received = Box::new(Handshake::receive(&mut stream).await.unwrap());
             Handshake::refuse(&mut stream, &HandshakeError::Removed(received), false).await.unwrap();
         });
-        assert!(matches!(removed.await, Err(HandshakeError::Expelled(why)) if why.contains("was removed")));
+        assert!(matches!(removed.await, Err(HandshakeError::Expelled(reason)) if reason.contains("was removed")));
     }
 
     #[tokio::test]

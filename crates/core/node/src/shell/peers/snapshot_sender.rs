@@ -82,7 +82,7 @@ impl SnapshotSender {
                 self.store.report(to, true, SnapshotTransferStep::Done);
                 return Ok(());
             };
-            if !attempts.broke(at) {
+            if !attempts.record_failure(at) {
                 return Err(problem);
             }
             self.store.report(to, true, SnapshotTransferStep::Broke { at, why: problem.to_string() });

@@ -75,14 +75,14 @@ pub enum RecoveryError {
         source: io::Error,
     },
     /// A record has a valid checksum, but this version does not support its content.
-    #[error("data folder {}: unsupported log record {sequence}: {why}", folder.display())]
+    #[error("data folder {}: unsupported log record {sequence}: {reason}", folder.display())]
     Record {
         /// The folder.
         folder: PathBuf,
         /// The record's sequence number.
         sequence: u64,
         /// The cause.
-        why: String,
+        reason: String,
     },
 }
 
@@ -104,6 +104,6 @@ pub(super) fn check_history(
     })
 }
 
-pub(super) fn not_understood(folder: &Path, sequence: Sequence, why: String) -> RecoveryError {
-    RecoveryError::Record { folder: folder.to_owned(), sequence: sequence.0, why }
+pub(super) fn not_understood(folder: &Path, sequence: Sequence, reason: String) -> RecoveryError {
+    RecoveryError::Record { folder: folder.to_owned(), sequence: sequence.0, reason }
 }

@@ -121,7 +121,7 @@ pub fn recover_from<S: Storage>(
         Err(refused) => start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?,
     };
     log_findings(&opened.1, &mut findings);
-    let folded = start.fold_or_start_anew(opened.0, &snapshots, &newest, &mut damage)?;
+    let folded = start.fold_or_replace_log(opened.0, &snapshots, &newest, &mut damage)?;
     let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
     check_history(&options.data, newest.as_ref().map(|(meta, _)| meta), consensus.committed)?;
     findings.extend(damage.map(|description| log_repair::report(&description, &consensus)));
@@ -260,7 +260,7 @@ impl Start<'_> {
     }
 
     /// Replays the log. If no intact snapshot reaches the log's beginning, the log is replaced first.
-    fn fold_or_start_anew<S: Storage>(
+    fn fold_or_replace_log<S: Storage>(
         &self,
         log: Log<S>,
         snapshots: &Snapshots<S>,
@@ -308,12 +308,12 @@ impl Start<'_> {
             fold_record(&mut fold, &mut layout, place, record).map_or_else(ControlFlow::Break, ControlFlow::Continue)
         });
         let folded = match read.map_err(|problem| self.refused(problem.into()))? {
-            Some(why) => Err(why),
+            Some(reason) => Err(reason),
             None => fold.finish().map_err(|unfoldable| unfoldable.to_string()),
         };
-        let folded = folded.map_err(|why| not_understood(self.folder, sequence, why))?;
+        let folded = folded.map_err(|reason| not_understood(self.folder, sequence, reason))?;
         let committed = DurableMark::decode(log.last_note().to_vec().into()).unwrap_or_default().committed;
-        layout.promise.committed = committed;
+        layout.mark.committed = committed;
         let set_aside_membership = membership.filter(|(id, _)| *id <= committed).map(|(_, membership)| membership);
         let missing = layout.missing();
         Ok((Recovered { missing, set_aside: spans, set_aside_membership, committed, ..folded }, layout, log))
@@ -345,7 +345,7 @@ fn log_findings(report: &log::RecoveryReport, findings: &mut Vec<String>) {
         warn!("{finding}");
         findings.push(finding.to_owned());
     }
-    for file in &report.mended {
+    for file in &report.repaired_headers {
         let finding = format!("repaired the header of {file} from its copy");
         warn!("{finding}");
         findings.push(finding);

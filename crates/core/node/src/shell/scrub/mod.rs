@@ -64,7 +64,9 @@ impl Scrubber {
 
     /// Reads all files once, and then waits until the damaged segments are purged.
     fn round(&self) -> Result<(), Stopped> {
-        let (Some(log), Some(snapshots)) = (look(&self.log), look(&self.snapshots)) else { return Ok(()) };
+        let (Some(log), Some(snapshots)) = (open_read_only(&self.log), open_read_only(&self.snapshots)) else {
+            return Ok(());
+        };
         let mut pace = RateLimiter::new(self.shared.limits.scrub_bytes_per_second);
         let began = Instant::now();
         let mut round = ScrubRound::begin(log, self.index.clone(), snapshots);
@@ -86,8 +88,8 @@ impl Scrubber {
         while !damaged.is_empty() {
             damaged.due_events().into_iter().for_each(|event| self.shared.inbox.post(event));
             self.rest(CHECK_EVERY)?;
-            let Some(mut folder) = look(&self.log) else { continue };
-            match damaged.look(&mut folder) {
+            let Some(mut folder) = open_read_only(&self.log) else { continue };
+            match damaged.remove_purged(&mut folder) {
                 Ok(gone) => gone.into_iter().for_each(|event| self.shared.inbox.post(event)),
                 Err(problem) => warn!("cannot read the log folder: {problem}"),
             }
@@ -96,6 +98,6 @@ impl Scrubber {
     }
 }
 
-fn look(folder: &Path) -> Option<Folder> {
+fn open_read_only(folder: &Path) -> Option<Folder> {
     Folder::inspect(folder).inspect_err(|problem| warn!("file check failed: {problem}")).ok()
 }

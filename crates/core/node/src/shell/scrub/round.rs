@@ -224,7 +224,7 @@ impl DamagedSegments {
     ///
     /// # Errors
     /// The storage fails.
-    pub fn look<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
+    pub fn remove_purged<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
         let present = segments(log)?;
         let gone = self.segments.extract_if(.., |generation, _| !present.contains(generation));
         Ok(gone.map(|(_, (file, _))| Event::CorruptionGone { file }).collect())

@@ -239,10 +239,10 @@ fn kind_of(problem: &Corrupt) -> io::ErrorKind {
     }
 }
 
-fn damaged(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
+fn damaged(description: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, description)
 }
 
-fn unknown(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::Unsupported, what)
+fn unknown(description: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, description)
 }

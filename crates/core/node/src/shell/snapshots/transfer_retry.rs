@@ -15,7 +15,7 @@ pub struct TransferAttempts {
 impl TransferAttempts {
     /// Records an attempt that failed at byte offset `at`. Returns whether to retry.
     #[must_use]
-    pub fn broke(&mut self, at: u64) -> bool {
+    pub fn record_failure(&mut self, at: u64) -> bool {
         self.without_progress = if at > self.reached { 0 } else { self.without_progress + 1 };
         self.reached = self.reached.max(at);
         self.without_progress < ATTEMPTS_WITHOUT_PROGRESS
@@ -87,9 +87,9 @@ mod tests {
     fn a_transfer_is_retried_while_it_makes_progress() {
         let mut attempts = TransferAttempts::default();
         for at in 1..20 {
-            assert!(attempts.broke(at * 100));
+            assert!(attempts.record_failure(at * 100));
         }
-        let without_progress = (0..).take_while(|_| attempts.broke(1900)).count();
+        let without_progress = (0..).take_while(|_| attempts.record_failure(1900)).count();
         assert_eq!(without_progress, 4, "the fifth attempt without progress is the last");
     }
 

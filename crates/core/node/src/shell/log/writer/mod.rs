@@ -172,7 +172,7 @@ impl<S: Storage> LogWriter<S> {
     }
 
     fn lacks_commit(&self) -> bool {
-        self.layout.index.lock().committed > self.layout.promise.committed
+        self.layout.index.lock().committed > self.layout.mark.committed
     }
 
     /// Writes the newest commit into the end note, without a sync.
@@ -183,7 +183,7 @@ impl<S: Storage> LogWriter<S> {
         if self.lacks_commit() {
             let note = self.note_after(0);
             self.log.replace_note(&note.encode())?;
-            self.layout.promise.committed = note.committed;
+            self.layout.mark.committed = note.committed;
             self.noted_at = Instant::now();
         }
         Ok(())
@@ -191,7 +191,7 @@ impl<S: Storage> LogWriter<S> {
 
     /// The end note that is valid after the first `count` queued records.
     fn note_after(&self, count: usize) -> DurableMark {
-        let mut note = self.layout.promise;
+        let mut note = self.layout.mark;
         self.queue.range(..count).for_each(|piece| note.add(&piece.write));
         note.last = note.last.max(self.layout.missing().unwrap_or_default());
         note.committed = note.committed.max(self.layout.index.lock().committed);
@@ -235,7 +235,7 @@ impl<S: Storage> LogWriter<S> {
     pub fn take(&mut self, writes: impl IntoIterator<Item = Write<Batch>>) {
         let bytes_max = (self.half_a_segment() / 4).min(RECORD_BYTES);
         let newest = self.queue.back().and_then(|piece| piece.write.ballot);
-        let mut ballot = newest.unwrap_or(self.layout.promise.ballot);
+        let mut ballot = newest.unwrap_or(self.layout.mark.ballot);
         for mut write in writes {
             ballot = write.ballot.unwrap_or(ballot);
             // Every record holds the ballot, so that damage to one record loses no vote.
@@ -347,7 +347,7 @@ impl<S: Storage> LogWriter<S> {
         let appends: Vec<Append<'_>> = parts.iter().map(|parts| Append { group: GROUP, parts }).collect();
         let began = Instant::now();
         self.log.append_noted(&appends, &note.encode())?;
-        self.layout.promise.committed = note.committed;
+        self.layout.mark.committed = note.committed;
         self.noted_at = began;
         self.times.note(u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX));
         self.bytes_written += bytes;
@@ -371,9 +371,9 @@ impl<S: Storage> LogWriter<S> {
         if !helps {
             return Ok(false);
         }
-        let promise = self.layout.promise;
-        let ballot = Some(promise.ballot);
-        let previous = promise.last;
+        let mark = self.layout.mark;
+        let ballot = Some(mark.ballot);
+        let previous = mark.last;
         let base_record =
             Write { ticket: Ticket::NONE, ballot, cut: None, base: Some(base), previous, append: Entries::none() };
         let (base_record, record) =
@@ -409,7 +409,7 @@ impl<S: Storage> LogWriter<S> {
     /// The newest queued base that may overtake: its entry is durable, and no queued write up to it truncates that
     /// entry.
     fn queued_base(&self) -> Option<SnapshotMeta> {
-        let on_disk = self.layout.promise.last.index;
+        let on_disk = self.layout.mark.last.index;
         let mut cut = Index(u64::MAX);
         let mut found = None;
         for Piece { write, .. } in &self.queue {

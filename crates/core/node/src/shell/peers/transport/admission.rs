@@ -24,7 +24,7 @@ impl Transport {
             Some(peer) => peer,
             None => self.add_guest(&handshake)?,
         };
-        self.verify(&handshake).await.map_err(|why| HandshakeError::of_identity(handshake.from, why))?;
+        self.verify(&handshake).await.map_err(|reason| HandshakeError::of_identity(handshake.from, reason))?;
         if self.awaits_membership() && handshake.knows_ensemble() && peer.address().name != handshake.name {
             // The configuration gives this ID to another member.
             peer.locate(&handshake);
@@ -73,11 +73,11 @@ impl Transport {
         if own != 0 && !initial_revision::is_mark(own) && handshake.knows_ensemble() && handshake.ensemble_id != own {
             return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
         }
-        if let Err(why) = membership.level.check(&handshake.release) {
+        if let Err(reason) = membership.level.check(&handshake.release) {
             // A removed member must learn of its removal, even if its release is incompatible.
             return Err(match membership.classify(handshake.from, handshake.ensemble_id) {
                 PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
-                _ => HandshakeError::Release { from: handshake.from, why },
+                _ => HandshakeError::Release { from: handshake.from, reason },
             });
         }
         Ok(handshake)

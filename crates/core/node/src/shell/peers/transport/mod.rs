@@ -360,10 +360,10 @@ impl Transport {
         let inbox = &self.shared.inbox;
         let refusal = match problem {
             HandshakeError::Expelled(_) => return inbox.post(Event::Removed { by: peer }),
-            HandshakeError::Refused(why) => Some(why.clone()),
+            HandshakeError::Refused(reason) => Some(reason.clone()),
             _ => None,
         };
-        if refusal.as_ref().is_some_and(|why| why.starts_with(OTHER_FOLDER)) {
+        if refusal.as_ref().is_some_and(|reason| reason.starts_with(OTHER_FOLDER)) {
             inbox.post(Event::PeerHasData { peer, has_data: true });
             inbox.post(Event::FolderRefused { by: peer });
         }
@@ -382,7 +382,7 @@ impl Transport {
         let (stream, release) = greeted?;
         match level.check(&release) {
             Ok(()) => Ok((stream, release)),
-            Err(why) => Err(HandshakeError::Release { from: peer.id, why }),
+            Err(reason) => Err(HandshakeError::Release { from: peer.id, reason }),
         }
     }
 

@@ -162,7 +162,7 @@ impl<S: Storage> Snapshots<S> {
 
     /// Writes or verifies one piece. Returns false once the snapshot is saved. After an error, its file is removed.
     pub(crate) fn save_step(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
-        let problem = match self.save_a_piece(saving) {
+        let problem = match self.save_piece(saving) {
             Err(problem) => problem,
             saved => return saved,
         };
@@ -222,7 +222,7 @@ impl<S: Storage> Snapshots<S> {
         Ok(checking.step(&mut self.storage, file)?.is_some())
     }
 
-    fn save_a_piece(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
+    fn save_piece(&mut self, saving: &mut Saving<S::File>) -> io::Result<bool> {
         let Saving { request, file, stage, .. } = saving;
         match stage {
             Stage::Writing { pieces, written, synced, sync_after } => match pieces.next() {

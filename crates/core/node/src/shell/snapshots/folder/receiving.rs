@@ -110,14 +110,14 @@ impl<S: Storage> Snapshots<S> {
         length: u64,
     ) -> io::Result<(SnapshotMeta, State)> {
         loop {
-            if let Some(kept) = self.finish_a_piece(&mut receiving, length)? {
+            if let Some(kept) = self.finish_piece(&mut receiving, length)? {
                 return Ok(kept);
             }
         }
     }
 
     /// One step of [`Snapshots::finish_receiving`]. The last step returns the content.
-    pub(crate) fn finish_a_piece(
+    pub(crate) fn finish_piece(
         &mut self,
         receiving: &mut IncomingSnapshot<S::File>,
         length: u64,

@@ -250,7 +250,7 @@ impl Store {
             let file = partial.into_file();
             locked(&file).alone = store.shared.status.borrow().shortage.is_some();
             loop {
-                let kept = store.with_snapshots(|snapshots| snapshots.finish_a_piece(&mut locked(&file), length))?;
+                let kept = store.with_snapshots(|snapshots| snapshots.finish_piece(&mut locked(&file), length))?;
                 if let Some(kept) = kept {
                     return Ok(kept);
                 }
