@@ -48,8 +48,8 @@ impl Task {
         call: &Call,
         limits: &Limits,
     ) -> (Result<Decided, Interruption>, Work) {
+        let revision = state.revision();
         let decide = || {
-            let revision = state.revision();
             let mut transaction = state.begin(call.unix_milliseconds);
             transaction.postpone_above(call.deleted_at_once);
             transaction.keep_decisions(limits.decision_records);
@@ -69,10 +69,14 @@ impl Task {
             };
             let is_postponed = transaction.is_postponed();
             let delta = transaction.finish();
-            debug_assert!(delta.is_some() || state.revision() == revision, "each new revision has a delta");
             Decided { step, delta, is_postponed }
         };
-        Work::of(|| contain(protocol.id(), call.limit, decide))
+        let (decided, work) = Work::of(|| contain(protocol.id(), call.limit, decide));
+        // Inside `contain`, a failure of this assert would count as a panic of the protocol.
+        if let Ok(Decided { delta: None, .. }) = &decided {
+            debug_assert!(state.revision() == revision, "each new revision has a delta");
+        }
+        (decided, work)
     }
 }
 
