@@ -29,7 +29,6 @@ const EMPTY_DATABASE: &str = "the old servers seem to have an empty database, so
 
 pub(super) async fn run(run: &Run) {
     loop {
-        run.yield_to_instances(Side::Accounts).await;
         let next = Instant::now() + INTERVAL;
         run.note(Side::Accounts, round(run).await);
         pause(super::PAUSE).await;

@@ -27,7 +27,7 @@ pub(super) async fn run(run: &Arc<Run>) {
     let mut watch = Watch::default();
     let mut attempts = 0;
     for number in 0.. {
-        run.yield_to_instances(Side::Data).await;
+        run.yield_to_instances().await;
         let started = Instant::now();
         let finishing = bridge::bridge(&run.shared.member.view()).and_then(|row| row.finishing);
         let turn = (is_copied && finishing.is_none()).then_some(number);

@@ -208,12 +208,13 @@ impl Run {
         rows::bridge(&self.shared.member.view()).is_some_and(|row| row.finishing.is_some())
     }
 
-    /// Delays the next round of a side that fails together with the instances. The first queries of a database slow a starting server down.
-    async fn yield_to_instances(&self, side: Side) {
+    /// Delays the next round of data that fails together with the instances. The first queries of a database slow a starting server down.
+    /// Accounts never wait, because a withdrawn right must arrive within seconds.
+    async fn yield_to_instances(&self) {
         let is_failing = |side: Side| self.lock_health()[side as usize].failing.is_some();
         let started = Instant::now();
         let mut end = started;
-        while is_failing(side) && !self.is_finishing() && started.elapsed() < instances::ROUND_MAX {
+        while is_failing(Side::Data) && !self.is_finishing() && started.elapsed() < instances::ROUND_MAX {
             if is_failing(Side::Instances) {
                 end = Instant::now() + HEAD_START;
             } else if Instant::now() >= end {
