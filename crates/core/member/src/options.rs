@@ -91,8 +91,8 @@ impl Default for Timing {
 /// The limits of a member, each with the behaviour when it is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The memory budget of the process, if configured. It is enforced only through the other limits, which derive from
-    /// it.
+    /// The memory budget of the process, if configured. It is no hard limit, but other limits derive from it. Near the
+    /// budget, the member also defragments its state and evicts slow readers.
     pub memory_bytes: Option<u64>,
     /// Bytes of one request; a larger one is refused (`Reason::TooLarge`).
     pub request_bytes: usize,
@@ -123,7 +123,7 @@ pub struct Limits {
     /// `request_bytes`, but a deletion of many rows can reach it.
     pub change_bytes: usize,
     /// Short rows that one turn deletes; each 4 KiB of a row count as one more. The rest goes in the next turns, and no
-    /// reader sees the deletion before its end.
+    /// reader sees the deletion before its end. The same limit applies to the other edits of a long delta.
     pub deleted_per_turn: usize,
     /// Bytes that wait for one peer on one lane; beyond it the member closes the connection and reconnects.
     pub peer_queue_bytes: usize,
@@ -173,7 +173,7 @@ pub struct Limits {
     /// Segments of the log that are kept free for the time when the disk is full. 0: none, and nothing can be written
     /// then.
     pub reserve_segments: usize,
-    /// Bytes of log after which the member writes a snapshot and purges the log below it.
+    /// Bytes of log after which the member writes a snapshot and purges the log up to the previous snapshot.
     pub snapshot_log_bytes: u64,
     /// Bytes by which a leader's log may exceed `snapshot_log_bytes` while a member catches up by a snapshot; then it
     /// is compacted.

@@ -1,7 +1,8 @@
 //! Corruption tests: change every byte, truncate at every offset, and delete every file of a small log. Opening must
 //! return the right records or name the damage. It must never panic or silently drop acknowledged records.
 //!
-//! The head of [`conclave_log`] defines the terms chain, mark, salt and spare.
+//! The head of [`conclave_log`] defines the terms chain, mark, salt and spare. A record header and a mark have 48 bytes
+//! each. `fork` copies a storage. `kill` simulates a process restart, and returns a new handle to the same files.
 
 use conclave_log::inspect::{EndKind, Finding, inspect};
 use conclave_log::memory::MemoryStorage;

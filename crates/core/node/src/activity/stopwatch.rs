@@ -163,8 +163,8 @@ impl Stopwatch {
         Box::new(Stopwatch { meter, began, is_write, operation })
     }
 
-    /// Ends the timing when the connection takes the reply. Without `progress` the member was quick, so all time counts
-    /// as waiting.
+    /// Ends the timing when the connection takes the reply. The member reports `progress` only for a request that was
+    /// slow inside it. Without `progress`, the stages are unknown, and all time counts as waiting.
     pub(crate) fn stop(&self, failure: Option<&Failure>, progress: Option<&Progress>) {
         if let Some(failure) = failure {
             self.meter.note_failure(failure);

@@ -1,4 +1,7 @@
 //! Counting keys without walking them, by the counts that branches keep.
+//!
+//! The head of `tree::node` defines the terms. A descent consumes a slot's label, and then `step` key bytes. The step
+//! is 0 in a partitioned branch, and 1 in any other.
 
 use std::cmp::Ordering;
 use std::ops::Bound;

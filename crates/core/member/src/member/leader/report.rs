@@ -17,7 +17,7 @@ pub(super) struct Report {
     /// The message of each protocol's last panic.
     pub(super) panics: BTreeMap<ProtocolId, String>,
     pub(super) job: Option<Job>,
-    /// A delta that followers should begin to apply.
+    /// A delta that followers should begin to apply before it is proposed. An empty delta cancels the last one.
     pub(super) announcement: Option<Bytes>,
     /// States whose memory takes long to free.
     pub(super) discarded: Vec<State>,
@@ -29,7 +29,7 @@ impl Report {
     }
 }
 
-/// An amount for each protocol.
+/// An amount for each protocol: its uncommitted bytes, or the cost of its decisions.
 #[derive(Default)]
 pub(super) struct Tally(Vec<(ProtocolId, usize)>);
 

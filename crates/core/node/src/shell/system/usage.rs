@@ -1,4 +1,6 @@
 //! Measurement of the data folder and of the resident memory, for the member's disk budget and status.
+//!
+//! Resident memory above two thirds of `limits.memory_bytes` asks the member to defragment its state.
 
 use std::io;
 use std::path::Path;

@@ -274,6 +274,7 @@ impl Transport {
     }
 
     /// Reads and checks the greeting of an inbound connection. `None` means that it was an HTTP request, and got a 404.
+    /// A refusal is always an error. The last argument of `refuse` selects the codes of the oldest peer protocol.
     async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
         let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
         let handshake = match timeout(HANDSHAKE_TIMEOUT, Handshake::receive(&mut stream))
