@@ -285,7 +285,7 @@ impl Forwarder {
         };
         match outcome {
             LeaderResponse::Decided { index, reply } => {
-                self.complete(index, applied, &pending, Ok(Answer::Decided(reply)))
+                self.complete(index, applied, &pending, Ok(Answer::Decided(reply)));
             }
             LeaderResponse::Barrier { index } => self.complete(index, applied, &pending, Ok(Answer::Barrier)),
             LeaderResponse::Lease { found } => self.complete(0, applied, &pending, Ok(Answer::Lease(found))),
