@@ -46,7 +46,7 @@ impl Unfinished {
     }
 }
 
-/// What comes with a request.
+/// The context of a request.
 #[derive(Default)]
 pub(super) struct Request {
     /// As in `User:alice`.

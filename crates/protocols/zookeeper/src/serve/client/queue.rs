@@ -36,7 +36,7 @@ pub(super) struct QueuedRequest {
     pub(super) state: Stage,
 }
 
-/// What a request waits for.
+/// The event that a request waits for.
 pub(super) enum Stage {
     /// The reads before it, which must not see what it does.
     Unsent { opcode: OpCode, body: Bytes, identities: Arc<[Identity]> },
@@ -57,7 +57,7 @@ pub(super) enum Stage {
 /// A change of the membership on its way.
 pub(super) type Reconfiguring = Pin<Box<dyn Future<Output = Result<(i64, Bytes), ReconfigError>> + Send>>;
 
-/// What came for the request at the head of the queue.
+/// The result for the request at the head of the queue.
 pub(super) enum Answer {
     Decided(Result<Reply, Failure>),
     Synced(Result<Arc<View>, Failure>),
@@ -147,7 +147,7 @@ impl Queue {
         self.reads -= usize::from(head.state.holds_back_writes());
     }
 
-    /// What the request at the head of the queue waits for. Safe to drop and to ask again.
+    /// Waits for the result of the request at the head of the queue. It is cancel safe.
     pub(super) async fn answer_for_head(&mut self) -> Answer {
         match self.requests.front_mut().map(|waiting| &mut waiting.state) {
             Some(Stage::Decided { pending, .. }) => Answer::Decided(pending.await),

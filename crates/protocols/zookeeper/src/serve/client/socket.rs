@@ -47,7 +47,7 @@ pub(in crate::serve) async fn serve_session(
         }
         let is_open = client.closing.is_none();
         let may_answer = is_open && !client.is_full();
-        // What is told while an answer is due might be news of something that happened only after it.
+        // A notification that is sent while a reply is due could report a change from after that reply.
         let may_tell = may_answer && !client.awaits_answer();
         let may_read = client.reads_on(&frames);
         if may_read {
