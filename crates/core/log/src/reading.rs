@@ -3,7 +3,7 @@
 //! A segment may be purged and used again while it is read. Its new records carry another generation, so the read
 //! fails.
 //!
-//! The [crate's head](crate) defines the terms sequence, generation and chain.
+//! The [crate's head](crate) defines the terms sequence, generation, chain, seal and mark.
 
 use std::ops::ControlFlow;
 

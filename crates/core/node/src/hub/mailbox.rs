@@ -14,7 +14,7 @@ use super::registry::Registry;
 use super::{Guards, Hub, groups};
 use crate::cutoff::{Cutoff, last_view};
 
-/// Watches that a dropped mailbox removes before it releases the lock, for which the hub's task may be waiting.
+/// The most watches that a dropped mailbox removes per lock acquisition. The hub's task may be waiting for the lock.
 const CLOSED_AT_ONCE: usize = 1024;
 
 /// The result of adding a watch.
@@ -29,7 +29,7 @@ pub struct Mailbox {
     id: MailboxId,
     hub: Arc<Hub>,
     queue: Arc<Queue>,
-    /// A bit for each protocol in which it ever had a watch.
+    /// A bit for each protocol ([`TableId::group`]) in which this mailbox ever had a watch.
     groups: AtomicU16,
     /// Ends the deliveries: see [`Handle::until`](crate::Handle::until).
     cutoff: Option<Arc<Cutoff>>,
@@ -60,6 +60,7 @@ impl Mailbox {
 
     /// Makes the hub fill in [`Notice::guard`](super::Notice::guard).
     ///
+    /// A *guard* is a row, such as an access list, that decides which clients may see a change.
     /// All mailboxes of one protocol name the same guards, before their first watch.
     #[must_use]
     pub fn with_guards(self, guards: Guards) -> Mailbox {

@@ -13,7 +13,7 @@
 //! 4@1 5@1 6@1    base 5@2, no entries
 //! ```
 //!
-//! The driver creates, transfers and loads snapshots, and reports the results to the core.
+//! The driver creates, transfers and loads snapshots, and reports the results to this crate.
 
 use crate::interface::events::Cause;
 use crate::interface::refusal::RaftRefusal;

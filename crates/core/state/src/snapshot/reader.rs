@@ -23,6 +23,7 @@ pub struct Restore {
     loading: Option<TableLoader>,
     last_lease: Option<LeaseId>,
     feed: FeedReader,
+    /// The state's hash according to the last block. The restored rows must give the same hash.
     written_hash: u128,
 }
 

@@ -109,6 +109,7 @@ impl Waiter {
 /// State that lasts from one turn to the next.
 #[derive(Default)]
 pub(in crate::shell) struct Turns {
+    /// The input that a turn takes from the inbox.
     taken: Taken,
     waiting: Waiting,
     /// The expiry of the poller's timer, in nanoseconds of [`Clock`].
@@ -267,6 +268,7 @@ impl Core {
             self.runtime.spawn(self.snapshot_sender.clone().send(peer));
         }
         let mut published = None;
+        // The old views of readers and of the watch hub. Either may hold the last reference to discarded rows.
         let mut before = None;
         let mut replaced = None;
         if let Some(Published { state, index, term, members }) = effects.publish {

@@ -11,6 +11,7 @@ use crate::{DiskSpace, DiskUsage, PeerMessage, Reason};
 
 const RESERVE: u64 = 1000;
 
+/// Reports a full disk with `bytes_left` of the log's reserve. At zero, writes wait for space.
 fn short(bytes_left: u64) -> Event {
     let waits = bytes_left == 0;
     let why = "reserving space for a segment failed: no space left".into();

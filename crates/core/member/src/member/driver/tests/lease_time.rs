@@ -51,6 +51,7 @@ fn lease_lifetime(ensemble: &mut Ensemble, period: u64, change: Change) -> u64 {
 
 #[test]
 fn leader_after_leader_adds_a_bounded_time_to_a_lease() {
+    // The lease, the seconds between leader changes, the kind of change, and the longest allowed lifetime in seconds.
     let cases: [(i64, u64, Change, u64); 6] = [
         (LOGGED, 25, hand_over, 31),
         (LOGGED, 1, hand_over, 34),
@@ -67,6 +68,7 @@ fn leader_after_leader_adds_a_bounded_time_to_a_lease() {
 
 #[test]
 fn a_holder_has_time_to_find_the_new_leader_and_its_renewal_counts_in_full() {
+    // The holder is silent for almost the whole TTL, and then searches the new leader. Both times are milliseconds.
     for (lease, silence, search) in [(CONFIRMED, 29_500, 9_500), (LOGGED, 29_500, 1_500)] {
         let mut ensemble = granted(lease, 30);
         for milliseconds in [silence, search] {
