@@ -36,7 +36,7 @@ pub fn backup_head() -> Bytes {
     snapshot_head(&SnapshotMeta { last: FIRST, membership: Membership::of_voters([NodeId(1)]) })
 }
 
-/// Checks a backup, as [`read_backup`] does, in little memory. Returns the sizes of its tables.
+/// Checks the integrity of a backup in little memory. Returns the sizes of its tables.
 ///
 /// # Errors
 /// The file is unreadable, truncated or corrupt.

@@ -34,8 +34,8 @@ impl Beginning {
     /// The initial data of an ensemble with the members of `options` and the state of a backup.
     #[must_use]
     pub fn restored(options: &Options, state: State, revisions_ahead: u64, unix_milliseconds: u64) -> Beginning {
-        // This number identifies the backup. A founder refuses peers with another backup, with none, or from the old
-        // ensemble.
+        // This number identifies the backup. A founder refuses peers that started from another backup or without one,
+        // and members of the old ensemble.
         let content = u64::try_from(state.hash() >> 64).expect("64 bits are left");
         let number = state.revision().saturating_add(revisions_ahead) ^ content;
         let membership = restored::mark(marked(Roster::founding(&options.members), number));

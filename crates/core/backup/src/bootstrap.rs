@@ -38,6 +38,7 @@ pub fn check_target(options: &Options, protocols: &[Arc<dyn Protocol>]) -> io::R
     if has_only_waited(options, protocols) { Ok(()) } else { check_empty(&options.data) }
 }
 
+/// Whether the folder belongs to a stopped member that has no data and was never part of a cluster.
 fn has_only_waited(options: &Options, protocols: &[Arc<dyn Protocol>]) -> bool {
     let Ok(held) = read_survivor(&options.data, protocols) else { return false };
     let is_new = held.problems.is_empty() && held.ensemble_id == 0 && held.last.1 <= FIRST.index.0;

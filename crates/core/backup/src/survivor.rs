@@ -43,6 +43,7 @@ pub struct Survivor<S: Storage = Folder> {
     pub problems: Vec<String>,
     log: S,
     entries: IntactEntries,
+    /// The term, the vote, and the last and the committed entry, as far as the log still proves them.
     mark: DurableMark,
     snapshots: Snapshots<S>,
     /// The newest intact snapshot.

@@ -34,8 +34,8 @@ pub struct SegmentFile {
     salt: u32,
 }
 
-/// All segments of a folder, the oldest first. One without a header takes the salt of its first record, or of another
-/// segment.
+/// All segments of a folder, the oldest first. A segment without a header takes the salt of its first record, or of
+/// another segment. The result is empty if no segment has a known salt.
 ///
 /// # Errors
 /// The storage fails.

@@ -131,7 +131,7 @@ pub enum OpenError {
         /// The file's name.
         file: String,
     },
-    /// An option is out of its range.
+    /// [`LogOptions::segment_size`](crate::LogOptions::segment_size) is out of range, or not a multiple of 4096.
     #[error("invalid segment_size {value}: must be a multiple of 4096 between {least} and {most}")]
     SegmentSize {
         /// The value given, in bytes.
@@ -158,7 +158,7 @@ pub enum AppendError {
         position: usize,
         /// Its length in bytes.
         length: u64,
-        /// The most a record may have, in bytes: [`LogOptions::record_max`](crate::LogOptions::record_max).
+        /// The maximum length of a record, in bytes: [`LogOptions::record_max`](crate::LogOptions::record_max).
         limit: u64,
         /// The option that sets the limit.
         segment_size: u64,

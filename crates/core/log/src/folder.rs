@@ -258,6 +258,7 @@ impl Storage for Folder {
     }
 }
 
+/// Writes zeros from `offset` until the file is `length` bytes long.
 fn fill(file: &OwnedFd, mut offset: u64, length: u64) -> io::Result<()> {
     let zeros = vec![0; 1 << 20];
     while offset < length {

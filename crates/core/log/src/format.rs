@@ -315,7 +315,7 @@ pub(crate) fn salt_of(header: &[u8; RECORD_HEADER_LENGTH]) -> u32 {
     !header[4..].iter().rev().fold(!u32_at(header, 0), |state, byte| (0..8).fold(state, undo_bit) ^ u32::from(*byte))
 }
 
-/// The bytes a record with such a body takes in a segment.
+/// The bytes that a record takes in a segment, if its body has `length` bytes.
 pub(crate) fn record_size(length: u64) -> u64 {
     RECORD_HEADER + length.next_multiple_of(ALIGNMENT as u64)
 }

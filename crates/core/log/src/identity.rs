@@ -30,7 +30,7 @@ use crate::storage::Storage;
 pub const FILE: &str = "identity";
 /// The format version of a member's whole folder, including this file.
 pub const FORMAT: u32 = 1;
-/// The most bytes a member's name may have.
+/// The maximum length of a member's or an ensemble's name, in bytes.
 pub const NAME_MAX: usize = 255;
 /// The maximum length of the file, in bytes.
 const FILE_MAX: u64 = 1024;
@@ -192,7 +192,7 @@ pub fn open_log<S: Storage>(
 pub struct LogRefused<S> {
     /// The reason.
     pub error: IdentityError,
-    /// The storage, if nothing in it was changed.
+    /// The storage, if the log is unchanged. A damaged identity file may have been rewritten.
     pub storage: Option<S>,
 }
 

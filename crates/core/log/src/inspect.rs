@@ -90,7 +90,7 @@ pub struct End {
 pub enum EndKind {
     /// A seal: the log continues in the next segment.
     Sealed,
-    /// A mark: nothing that was acknowledged is missing here.
+    /// A mark. No acknowledged record is missing here, unless a later header proves the mark stale.
     Marked,
     /// No seal or mark. This is usual in the last segment after a power loss, and means damage in any other.
     Broken(Fault),

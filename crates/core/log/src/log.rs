@@ -20,8 +20,8 @@ use crate::segment::{Active, Sealed, failed_for_lack_of_space, make_segment, mak
 use crate::sites::crash_site;
 use crate::storage::Storage;
 
-/// How far ahead of the records a new segment is filled with zeros, in bytes: short enough to pass unnoticed in a
-/// sync, long enough to be rare.
+/// How far ahead of the records a new segment is filled with zeros, in bytes. A larger value would slow down the sync
+/// that includes the zeros, and a smaller one would slow down more syncs.
 const WRITE_AHEAD: u64 = 1 << 20;
 /// The size of a page of the page cache, in bytes.
 const PAGE: usize = 4 << 10;
@@ -64,7 +64,7 @@ pub struct Log<S: Storage> {
     pub(crate) options: LogOptions,
     pub(crate) sealed: VecDeque<Sealed>,
     pub(crate) active: Active<S::File>,
-    /// Names of segments that hold nothing and have the size in `options`. The last one is used first.
+    /// The names of unused segment files that have the size in `options`. The last one is used first.
     pub(crate) spares: Vec<String>,
     /// The latest disk-full error from creating a segment, while the shortage lasts.
     pub(crate) disk_full: Option<StorageError>,
@@ -81,8 +81,9 @@ impl<S: Storage> Log<S> {
     /// Appends a batch, and returns the sequence of its last record once it is durable. An empty batch returns the
     /// log's last sequence.
     ///
-    /// Costs one vectored write and one sync, plus two small writes for a roll. A batch that does not fit in the active
-    /// segment goes to the next one. Only a batch longer than a segment is split.
+    /// Costs one vectored write, one sync, and an unsynced write of the mark. A roll adds two small writes and three
+    /// syncs. A batch that does not fit in the active segment goes to the next one. Only a batch longer than a segment
+    /// is split.
     pub fn append(&mut self, batch: &[Append<'_>]) -> Result<Sequence, AppendError> {
         let note = self.note.clone();
         self.append_noted(batch, &note)

@@ -14,7 +14,7 @@ pub use self::bit_rot::MisdirectedWrite;
 use crate::error::Operation;
 use crate::storage::Storage;
 
-/// A crash keeps or loses un-synced bytes in units of this many.
+/// The size of a sector in bytes. A crash keeps, loses or tears each unsynced sector independently.
 const SECTOR: usize = 512;
 
 /// A handle to a folder in memory; clones share the folder.

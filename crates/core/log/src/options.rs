@@ -3,7 +3,7 @@
 use crate::error::OpenError;
 use crate::format::{HEADER_BLOCK, RECORD_HEADER, RESERVED};
 
-/// How a log is laid out. Segments of another size than `segment_size` stay readable.
+/// The settings of a log. Segments of another size than `segment_size` stay readable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogOptions {
     /// Bytes of a segment file, its header included: a multiple of 4096, from 16 KiB to 1 GiB. Default 64 MiB.

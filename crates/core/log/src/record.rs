@@ -7,8 +7,8 @@ use std::fmt;
 use bytes::Bytes;
 
 /// The number of a record: from 1, and strictly increasing in log order. Seals and purges take numbers too, so data
-/// records may have gaps. A batch has no gap unless it is longer than a segment. The number of an acknowledged record
-/// is never reused.
+/// records may have gaps. The records of one append have no gap, unless they span several segment files. The number of
+/// an acknowledged record is never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub u64);
 
@@ -21,7 +21,7 @@ impl fmt::Display for Sequence {
 /// A data record that was read from the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The tag that the record was appended with.
+    /// A number that the caller chose when it appended the record. The log only stores it.
     pub group: u32,
     /// The record's sequence number.
     pub sequence: Sequence,

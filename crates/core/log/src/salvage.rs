@@ -1,6 +1,6 @@
 //! Salvage: reads the intact records of a log that recovery refuses, and starts a new log.
 //!
-//! The [crate's head](crate) defines the terms generation, chain, seal, mark and spare.
+//! The [crate's head](crate) defines the terms sequence, generation, live, chain, roll, seal, mark and spare.
 //!
 //! # The problem
 //!
@@ -182,6 +182,7 @@ impl Scan {
         Ok(())
     }
 
+    /// Reads a segment that has a usable header: follows its chain, and searches for intact records after a break.
     fn take<S: Storage>(
         &mut self,
         segment: OpenSegment<'_, S>,

@@ -113,7 +113,7 @@ pub(crate) struct SegmentScan {
 /// The live segments, as indexes into the list of scans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Extent {
-    /// The first live segment. Earlier ones are purged.
+    /// The first live segment. Earlier ones are purged, or belong to a damaged log that a salvage has replaced.
     pub(crate) begin: usize,
     /// The last live segment. At most one empty segment follows.
     pub(crate) end: usize,

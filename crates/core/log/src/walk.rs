@@ -1,7 +1,7 @@
 //! Parses the records of one segment. Follows their *chain*, in which each header has the checksum of the previous one,
 //! and searches for intact headers after a break.
 //!
-//! The [crate's head](crate) defines the terms sequence, generation, seal and mark.
+//! The [crate's head](crate) defines the terms sequence, generation, live, purge, seal, mark and note.
 
 use crate::error::StorageError;
 use crate::format::{
@@ -167,7 +167,7 @@ pub(crate) fn intact(bytes: &[u8], header: &SegmentHeader) -> Option<(RecordHead
     (found.body == body_checksum(header.salt, &[body])).then_some((found, checksum, size))
 }
 
-/// The next offset with an intact header, or with too few bytes left for one.
+/// The first aligned offset after 0 that has an intact header, or too few bytes left for one.
 pub(crate) fn next_candidate(bytes: &[u8], header: &SegmentHeader) -> usize {
     let mut offset = ALIGNMENT;
     while offset + RECORD_HEADER_LENGTH <= bytes.len()

@@ -9,7 +9,7 @@
 //!
 //! # Terms
 //!
-//! - The *driver* is the caller. It owns the disk, the network, the clock and the state machine.
+//! - The *core* is [`Raft`]. The *driver* is its caller, and owns the disk, network, clock and state machine.
 //! - The *ballot* is the persistent term and vote.
 //! - `5@2` is the entry with index 5, created by the leader of term 2.
 //! - The *base* is the last compacted entry. The log starts after it. A *cut* truncates the end of the log.

@@ -41,8 +41,8 @@ pub(super) fn wanted(listings: &[Listing], until: Until) -> io::Result<(u64, Vec
     }
     while let Some((before, rest)) = earlier.split_last() {
         let began = first_change(listings, chosen.id);
-        // Two ensembles that ran at the same time are ambiguous. The exception is a test restore of the chosen ensemble
-        // that stopped first.
+        // Two ensembles that ran at the same time are ambiguous. The exception is a test restore: an ensemble that was
+        // restored from the chosen one, and stopped before it.
         let is_rival = |other: &&Ensemble| {
             began.is_some_and(|began| other.changed > began) && !may_descend(other.revision, chosen.revision)
         };

@@ -20,6 +20,7 @@ pub(super) fn read_bytes(store: &mut dyn ObjectStore, object: Object, most: u64)
     Ok(bytes)
 }
 
+/// Like [`read_entries`], for an object whose content is already in memory.
 pub(super) fn entries_in(object: Object, bytes: Vec<u8>) -> io::Result<Vec<Entry<Batch>>> {
     let name = object.name();
     let (previous, entries) = decode_entries(bytes.into()).map_err(|problem| named(&name, &problem))?;

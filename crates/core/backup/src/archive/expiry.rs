@@ -98,7 +98,7 @@ pub(super) fn expiry(
     let mut begin = None;
     let mut old_times = BTreeSet::new();
     let mut kept = BTreeSet::new();
-    // An old time after a recent snapshot means that a clock was set back.
+    // If a snapshot with an old time follows a recent one, a clock was set back. That snapshot does not count as old.
     let mut follows_recent = false;
     for object in objects {
         let Object::Snapshot { ensemble, index, revision, time_milliseconds } = *object else { break };

@@ -30,6 +30,7 @@ pub(super) fn run(place: &Place, member: &Handle, stopped: &Receiver<()>) {
     }
 }
 
+/// The reason why no ensemble may be bootstrapped, as a message for the operator.
 fn obstacle(place: &Place, holds_backup: io::Result<bool>) -> Option<String> {
     match holds_backup {
         Ok(false) => None,

@@ -8,8 +8,9 @@ use super::{Object, Place};
 
 pub(super) struct Listing {
     pub(super) place: Place,
+    /// All names in the store, including those that are neither a snapshot nor entries.
     names: Vec<String>,
-    /// In the order of their names.
+    /// The snapshots and `entries` objects, in the order of their names.
     pub(super) objects: Vec<Object>,
     /// Missing objects that are named in `newest`, the archive's record of its latest uploads.
     pub(super) lost: Vec<Object>,

@@ -139,6 +139,7 @@ fn may_descend(revision: u64, origin: u64) -> bool {
     revision.saturating_sub(origin) >= 500_000_000
 }
 
+/// An error whose text begins with the object's name.
 fn named(name: &str, problem: &impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{name}: {problem}"))
 }

@@ -1,4 +1,6 @@
 //! Restore points: the positions in an ensemble's history that an archive can restore, derived from its object names.
+//!
+//! The [parent module](super) defines the terms archive and object.
 
 use super::Object;
 

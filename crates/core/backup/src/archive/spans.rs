@@ -99,6 +99,8 @@ fn runs(objects: &[Object]) -> Vec<Run<'_>> {
 }
 
 impl Run<'_> {
+    /// Finds the span's end without reading an object. `saved` is the ensemble's ID and a restore point that the
+    /// running member reports. That point counts only if it lies between the span's last snapshot and its last entry.
     fn ending_at(self, saved: Option<(u64, RestorePoint)>) -> ArchiveSpan {
         let Run { span, reach, .. } = self;
         let own =
@@ -106,6 +108,7 @@ impl Run<'_> {
         ArchiveSpan { end: own.map_or(span.end, |(_, point)| point), ..span }
     }
 
+    /// Reads entries to find the span's last change, and the time of its first change if the first snapshot has none.
     fn read_ends(self, store: &mut dyn ObjectStore) -> ArchiveSpan {
         let Run { mut span, entries, .. } = self;
         let mut read = |object: &&Object| {

@@ -24,7 +24,7 @@ use node::{AppliedEntries, Handle, View, lower_priority};
 
 /// The longest backoff after a failed full copy.
 const BACKOFF_MAX: Duration = Duration::from_secs(600);
-/// How long a stopping member waits for a put.
+/// How long a stopping member waits for an upload.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the worker polls while it waits for an upload.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -37,6 +37,7 @@ const VERIFY_EVERY: Duration = Duration::from_secs(3600);
 pub(crate) struct ArchiveWorker {
     uploader: Arc<Mutex<Uploader>>,
     flush_interval: Duration,
+    /// The member's applied entries that the writer has not received yet.
     waiting: AppliedEntries,
     /// Dropping this sender stops the [`guard`] thread, which looks for an existing backup before a bootstrap.
     _checking: Sender<()>,
@@ -56,7 +57,9 @@ struct Uploader {
     is_failing: bool,
     /// The last logged failure, until the backup works again.
     problem: Option<String>,
+    /// A thread is deleting expired objects.
     is_deleting: bool,
+    /// The time of the last check for objects that another program has deleted.
     verified: Instant,
     /// The last received index and the start of the wait, while the member has applied entries that have not arrived.
     stalled_at: Option<(u64, Instant)>,
@@ -266,6 +269,7 @@ impl Uploader {
         Ok(())
     }
 
+    /// Requests a full copy if applied entries have not arrived for [`OVERDUE`].
     fn detect_skipped_entries(&mut self, view: &View) {
         let taken = self.writer.taken();
         if view.index <= taken.max(self.writer.saved()) || self.writer.is_full() {
@@ -296,6 +300,7 @@ impl Uploader {
         self.writer.take_reports().into_iter().for_each(|archived| self.member.archived(archived));
     }
 
+    /// Updates the backup's lag from the member's current state.
     fn observe(&self) {
         let view = self.member.view();
         if view.members.ensemble_id == 0 {
@@ -320,6 +325,7 @@ impl Uploader {
         self.member.archived(Archived::Failed { why });
     }
 
+    /// Logs the end of a failure, if there was one.
     fn recover(&mut self) {
         if self.problem.take().is_some() {
             info!("backup working again");

@@ -46,9 +46,11 @@ pub(super) struct ArchiveWriter {
     is_copying: bool,
     /// The newest entry that can be restored.
     saved: u64,
-    /// The content of the object `newest`.
+    /// The content of the object `newest`. It names the latest uploads, so that a restore notices if they are deleted.
     newest: Newest,
+    /// The object `newest` must be uploaded again.
     is_newest_due: bool,
+    /// The last upload of `newest` failed, and that failure is logged.
     is_newest_refused: bool,
     reports: Vec<Archived>,
 }
@@ -170,7 +172,8 @@ impl ArchiveWriter {
         self.waiting.push(entry);
     }
 
-    /// Uploads the pending entries as one object. `view` must include every accepted entry.
+    /// Uploads the pending entries as one object. `view` is the member's published state, and must include every
+    /// accepted entry.
     ///
     /// # Errors
     /// The store fails.

@@ -35,6 +35,7 @@ pub struct History {
     /// The name and the commit index of each member whose committed entries differ from this history.
     pub conflicts: Vec<(String, u64)>,
     last_id: u64,
+    /// The highest term of any folder.
     term: Term,
 }
 

@@ -17,7 +17,7 @@ use crate::types::node_id::NodeId;
 /// The work that the driver must do after a drain.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Effects<P> {
-    /// At most one write per drain. Writes must reach the disk in the order of their tickets.
+    /// At most one write per drain. Writes must reach the disk in the order of their *tickets*, or sequence numbers.
     pub write: Option<Write<P>>,
     /// Messages, in order per peer.
     pub send: Vec<Outgoing<P>>,
@@ -26,7 +26,8 @@ pub struct Effects<P> {
     /// Committed entries, in order. Each appears once per process, unless a snapshot covers it. They may be applied
     /// before they are durable on this member, but a snapshot must include only durable entries.
     pub apply: Vec<Committed<P>>,
-    /// The index and term at which each proposal or membership change was appended.
+    /// The index and term at which each proposal or membership change was appended. The *tag* is the driver's ID for
+    /// the request.
     pub proposed: Vec<(Tag, Index, Term)>,
     /// Reads that may be served once the state has applied this index.
     pub reads: Vec<(Tag, Index)>,

@@ -1,6 +1,6 @@
 //! Events for the election diary, with their causes and their text.
 //!
-//! Events carry no times, because the core has no clock. The driver adds them.
+//! Events carry no times, because this crate has no clock. Its caller, the *driver*, adds them.
 
 use std::fmt::{self, Display, Formatter};
 

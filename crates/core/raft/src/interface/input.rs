@@ -1,4 +1,4 @@
-//! Inputs: every event that the driver gives to the core.
+//! Inputs: every event that the *driver* passes to Raft. The driver is the caller of this crate, and does all I/O.
 
 use crate::interface::effects::Fetch;
 use crate::types::basic::{Index, LogId, SnapshotMeta, Tag, Ticket};

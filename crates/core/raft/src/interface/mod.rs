@@ -1,4 +1,4 @@
-//! The interface between the core and its driver. This folder imports only `types`.
+//! The interface between this crate and its *driver*: the caller, which does all I/O. This folder imports only `types`.
 
 pub(crate) mod effects;
 pub(crate) mod events;

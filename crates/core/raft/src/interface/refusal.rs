@@ -1,11 +1,12 @@
-//! Reasons for which the core refuses a proposal, a read, a membership change or a leadership transfer.
+//! Reasons for which Raft refuses a proposal, a read, a membership change or a leadership transfer.
 
 use std::fmt::{self, Display, Formatter};
 
 use crate::types::membership::InvalidMembership;
 use crate::types::node_id::NodeId;
 
-/// The reason why a request failed. Except for [`Covered`](RaftRefusal::Covered), the request never takes effect.
+/// The reason why a request failed. The request never takes effect, with two exceptions: the outcome of
+/// [`Covered`](RaftRefusal::Covered) is unknown, and a delayed TimeoutNow can still complete a failed transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum RaftRefusal {
     /// This member does not lead, or stopped leading before a read was confirmed.

@@ -1,4 +1,4 @@
-//! The status of a member, for operators, metrics and golden scripts.
+//! The status of a member, for operators, metrics and test scripts. The [crate's head](crate) defines *driver*.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};

@@ -1,5 +1,5 @@
-//! Election and heartbeat timers, with randomized election timeouts (thesis §3.4). The driver runs them beside the
-//! core.
+//! Election and heartbeat timers, with randomized election timeouts (thesis §3.4). The *driver*, which is the caller of
+//! this crate, runs them beside [`Raft`](crate::Raft).
 //!
 //! The caller passes the time in nanoseconds since any fixed moment, and gets [`TimerEvent`]s. The same seed and calls
 //! give the same events. The model checker uses no timers, and fires any event at any moment.

@@ -2,6 +2,8 @@
 //!
 //! After any number of steps, the disk gets one write, and each peer gets as few appends as possible. A follower
 //! acknowledges once, and all new reads share one ReadIndex round.
+//!
+//! The [crate's head](crate) defines the terms core, driver, tag, evicted and fetch.
 
 use crate::interface::effects::{Committed, Effects};
 use crate::raft::Raft;

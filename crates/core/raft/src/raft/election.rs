@@ -36,6 +36,8 @@
 //! A member with a damaged log still has its ballot and the ID of the last entry that it acknowledged. It compares
 //! candidates with that entry, so it votes as it would without the damage. It does not campaign, because its own log
 //! fails that comparison.
+//!
+//! The [crate's head](crate) defines the term ballot and the notation `5@1`.
 
 use crate::interface::effects::TimerReset;
 use crate::interface::events::{Cause, ElectionKind, RaftEvent, TallyEnd, Trigger};

@@ -85,6 +85,7 @@ impl<P: Payload> Raft<P> {
         self.storage.log().base().index.max(self.fetches.unreadable())
     }
 
+    /// Evicts the entries up to `index`, as far as the invariants allow.
     pub(super) fn forget(&mut self, index: Index) {
         let index = index.min(self.eviction_limit());
         if index > self.held_from() {

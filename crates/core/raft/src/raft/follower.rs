@@ -81,7 +81,7 @@ impl<P: Payload> Raft<P> {
         self.queue_append_response(end);
     }
 
-    /// Makes the next drain acknowledge the log up to `matched`.
+    /// Makes the next [`Raft::drain`] acknowledge the log up to `matched`.
     fn queue_append_response(&mut self, matched: Index) {
         if let RoleState::Follower(follower) = &mut self.role_state {
             follower.appended = follower.appended.max(Some(matched));

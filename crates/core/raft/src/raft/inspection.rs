@@ -23,7 +23,8 @@ impl<P: Payload> Raft<P> {
         &self.role_state
     }
 
-    /// Resets the data that affect no decision, so that equivalent members compare equal.
+    /// Resets the data that affect no decision, so that equivalent members compare equal. `done` is the number of the
+    /// newest finished write.
     pub(crate) fn forget_history(&mut self, done: Ticket) {
         self.storage.renumber(done);
         self.soft_state.cause = Cause::Started;

@@ -5,6 +5,8 @@
 //!
 //! The leader may first learn of the later term from a third member. It then steps down without knowing the outcome,
 //! and keeps the transfer as an *offer*. The next leader's first message resolves the offer, or it times out.
+//!
+//! The [crate's head](crate) defines the terms driver and tag.
 
 use crate::interface::events::{Cause, RaftEvent, TransferCause};
 use crate::interface::refusal::RaftRefusal;

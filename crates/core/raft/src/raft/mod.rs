@@ -16,6 +16,8 @@
 //! | support for tests | `check`, `inspection` |
 //!
 //! These files make the decisions. [`Storage`] and [`Outbox`] enforce the invariants that all of them rely on.
+//!
+//! The [crate's head](crate) defines the terms driver, drain, base, tag and leader stickiness.
 
 mod accessors;
 mod check;

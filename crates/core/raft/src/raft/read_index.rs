@@ -16,6 +16,8 @@
 //!
 //! No round begins before the leader has committed an entry of its term. Until then, its commit index may be lower than
 //! that of its predecessor.
+//!
+//! The [crate's head](crate) defines the terms driver, drain and tag.
 
 use crate::interface::refusal::RaftRefusal;
 use crate::raft::Raft;

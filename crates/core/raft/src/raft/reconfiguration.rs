@@ -21,6 +21,8 @@
 //! - a second change before the first is committed;
 //! - a new voter that has not caught up as a learner;
 //! - a set of voters without a majority that is in contact and caught up.
+//!
+//! The [crate's head](crate) defines the terms driver and drain, and the notation `7@2`.
 
 use std::collections::BTreeSet;
 

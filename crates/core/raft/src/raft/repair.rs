@@ -13,6 +13,8 @@
 //!
 //! Invariant: **a repair only appends entries of the member's own former log.** It truncates and acknowledges nothing.
 //! The member ends up as it was before the damage, so Raft's safety argument holds again.
+//!
+//! A *span* is a range of consecutive entries of one term. The [crate's head](crate) defines driver, base and evicted.
 
 use crate::raft::Raft;
 use crate::types::basic::{Body, Entry, Index, LogId, Payload, Term};

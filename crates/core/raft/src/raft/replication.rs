@@ -15,6 +15,8 @@
 //! majority has it (figure 3.7). So 2@2 above is committed only together with 3@3.
 //!
 //! The leader sends entries while it writes them (§10.2.1). Its own copy counts once it is durable.
+//!
+//! `volatile::progress` defines probe, stream and window. The [crate's head](crate) defines driver, tag and evicted.
 
 use std::collections::BTreeMap;
 

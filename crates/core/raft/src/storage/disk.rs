@@ -2,6 +2,8 @@
 //!
 //! Recovery and the simulated disks both replay writes with [`Recovered::absorb`]. The writes come from files, so an
 //! inconsistency is an error and never a panic.
+//!
+//! The [crate's head](crate) defines the terms core, driver, ballot, base, evicted and fetch.
 
 use std::fmt::{self, Display, Formatter};
 

@@ -14,7 +14,7 @@ use crate::types::basic::{Ballot, Index, Ticket};
 /// The state that the disk is known to hold, and the writes that will change it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Durable {
-    /// The ballot on disk.
+    /// The *ballot* on disk: the term and the vote.
     ballot: Ballot,
     /// The disk equals the current log up to this index.
     to: Index,

@@ -8,6 +8,8 @@
 //! - After all issued writes, the disk differs from the log only as `unstable` describes.
 //!
 //! `Storage` has the commit index, and asserts that no committed entry is truncated.
+//!
+//! The [crate's head](crate) defines the terms base, weight, ticket and ballot.
 
 use std::collections::VecDeque;
 

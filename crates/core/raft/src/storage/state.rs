@@ -7,6 +7,8 @@
 //! - An entry that replaces a truncated one counts as durable only after its own write.
 //! - Only durable entries are evicted from memory.
 //! - Lost entries count as missing until the log is as up to date as it was before the damage.
+//!
+//! The [crate's head](crate) defines the terms driver, ballot, base and ticket.
 
 use crate::interface::effects::Write;
 use crate::storage::disk::Recovered;

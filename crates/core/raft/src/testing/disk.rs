@@ -55,6 +55,7 @@ impl<P: Payload> Disk<P> {
         Some(ticket)
     }
 
+    /// Makes the oldest `survive` pending writes durable, and loses the others.
     pub(super) fn crash(&mut self, survive: usize) {
         for _ in 0..survive {
             self.finish();

@@ -15,6 +15,7 @@ use crate::volatile::roles::RoleState;
 pub struct Ledger<P> {
     leaders: BTreeMap<Term, NodeId>,
     committed: BTreeMap<Index, Fact<P>>,
+    /// The highest index that any member had applied when each pending read began.
     reads: BTreeMap<(NodeId, Tag), Index>,
     proposed: BTreeMap<Tag, LogId>,
     acknowledged: BTreeSet<Tag>,

@@ -1,7 +1,7 @@
 //! A whole ensemble as one plain value: members, disks, messages in flight, and a history for the safety checks.
 //!
-//! The caller chooses each next event: a golden script, the random walker or the model checker. This module is compiled
-//! only for tests and with the feature `testing`.
+//! The caller chooses each next event. It is a test script, a randomized test or the model checker. This module is
+//! compiled only for tests and with the feature `testing`. The [crate's head](crate) defines core, driver and drain.
 
 mod disk;
 mod ledger;

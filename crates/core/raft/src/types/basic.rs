@@ -1,4 +1,6 @@
 //! Basic types: terms, indexes, entries, ballots, and the settings of one member.
+//!
+//! The [crate's head](crate) defines the terms core and driver.
 
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;

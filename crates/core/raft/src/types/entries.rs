@@ -114,7 +114,7 @@ impl<P: Debug> Debug for Entries<P> {
     }
 }
 
-/// The number and the weight of the first entries that weigh at most `most`. The first one always fits.
+/// The number and the total bytes of the first entries that fit in `most` bytes. The first one always fits.
 pub(crate) fn fitting<'a, P: Payload + 'a>(entries: impl Iterator<Item = &'a Entry<P>>, most: usize) -> (usize, usize) {
     let mut count = 0;
     let mut weight = 0usize;

@@ -1,4 +1,4 @@
-//! The effects that accumulate between two drains.
+//! The effects that accumulate until the *driver*, the caller of this crate, takes them in a *drain*.
 //!
 //! Invariant: **a vote or an acknowledgement leaves only after the write that it depends on is durable** (thesis §3.8).
 //! The outbox derives that write from the kind of the message, so no sender can omit it.

@@ -4,6 +4,8 @@
 //!
 //! A change of voters takes two entries: a joint membership, then a *settled* one with only the new voters. The tag is
 //! returned with the second entry, even if another leader appends it.
+//!
+//! A *tag* is the caller's ID for a request.
 
 use std::collections::VecDeque;
 

@@ -20,7 +20,9 @@ pub(crate) struct ReadIndexQueue {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct ReadIndexRound {
     number: u64,
+    /// The read index: the leader's commit index when the round began.
     index: Index,
+    /// The caller's IDs of the reads.
     tags: Vec<Tag>,
 }
 

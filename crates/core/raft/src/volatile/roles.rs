@@ -1,6 +1,6 @@
 //! The state of each role (thesis §3.3): follower, pre-candidate, candidate and leader.
 //!
-//! `raft::transitions` has the changes between the roles.
+//! `raft::transitions` has the changes between the roles. The [crate's head](crate) defines driver, drain and ballot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
