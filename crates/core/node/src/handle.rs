@@ -50,7 +50,7 @@ pub struct Changed {
     pub members: Arc<Members>,
 }
 
-/// A lease that was kept alive.
+/// The result of renewing a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewed {
     /// Its full time to live, which begins anew.
@@ -191,7 +191,7 @@ impl Handle {
         handle
     }
 
-    /// The meter of this handle's client.
+    /// The counters of this handle's connection. `None` unless the handle comes from [`Handle::client`].
     #[must_use]
     pub fn meter(&self) -> Option<&Arc<Meter>> {
         self.meter.as_ref()
@@ -506,6 +506,7 @@ impl Handle {
         Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch)
     }
 
+    /// Queues a request that counts as `weight` bytes in the inbox. `convert` makes the result from the member's reply.
     fn post<T>(
         &self,
         weight: usize,

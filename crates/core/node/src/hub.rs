@@ -48,7 +48,7 @@ pub use state::interest::Interest;
 
 /// The watches of all protocols. A running member drives it from a task, and the simulator calls [`Hub::dispatch`].
 pub struct Hub {
-    /// By [`TableId::group`].
+    /// One dispatcher for each protocol, indexed by [`TableId::group`].
     dispatchers: [Dispatcher; TableId::GROUPS],
     /// A bit for each dispatcher that ever had a watch. The others are not called.
     used: AtomicU16,
@@ -124,8 +124,8 @@ impl Hub {
         self.note_revision(view).filter(|group| !self.dispatchers[*group].skip_unwatched(view)).count() == 0
     }
 
-    /// The hub's task: dispatches the published states until the member stops. Each protocol gets one step for each
-    /// state, and continues on a blocking thread if it needs more.
+    /// The hub's task: dispatches the published states until the member stops. Each protocol gets a bounded amount of
+    /// work for each state, and continues on a blocking thread if it needs more.
     pub(crate) async fn follow<V>(self: Arc<Self>, mut published: watch::Receiver<Arc<V>>)
     where
         V: Deref<Target = State> + Send + Sync + 'static,

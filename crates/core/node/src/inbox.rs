@@ -16,7 +16,7 @@ use crate::pending::Completion;
 use crate::{Failure, Limits, ProtocolId, Reason};
 use member::{Event, Protocols, RequestTag};
 
-/// A full queue still admits a class that holds less than 1/`RESERVE` of the limits.
+/// A full queue still admits a [`Class`] that holds less than 1/`RESERVE` of the limits. That part is its *reserve*.
 const RESERVE: usize = 16;
 
 /// Requests that share a reserve in the queue: a protocol's renewals of leases, its urgent requests, or its other
@@ -68,6 +68,7 @@ struct Queue {
     /// `requests` and `request_bytes` for each class.
     classes: Vec<(usize, usize)>,
     peer_bytes: usize,
+    /// The leases with a keepalive since the last turn.
     touched: BTreeSet<LeaseId>,
     closed: bool,
     is_turn_due: bool,

@@ -28,11 +28,12 @@ pub struct LogLine {
     /// The record's number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<u64>,
-    /// The kind: segment, write, missing, release (a purge), seal, end, spare, aside, other or damage.
+    /// The kind: segment, write, missing (lost entries), release (a purge), seal (a full segment's last record), end,
+    /// spare (a file for reuse), aside (a file that a repair keeps), other or damage.
     pub what: &'static str,
     /// A description for operators.
     pub text: String,
-    /// For a purge record, the generation of the oldest segment that stays.
+    /// For a purge record, the number (*generation*) of the oldest segment that stays.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest_generation: Option<u64>,
     /// The entries that it appends.

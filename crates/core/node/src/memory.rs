@@ -139,12 +139,13 @@ pub struct Share(Arc<Holder>);
 struct Holder {
     memory: Arc<Memory>,
     account: Arc<Account>,
+    /// The connection's allowance for all but small messages.
     own: Pool,
     /// The connection's allowance for small messages.
     small: Pool,
     protocol: ProtocolId,
     number: u64,
-    /// A copy of `Memory::is_strict`, whose cache line all threads write to.
+    /// A copy of `Memory::is_strict`. The original shares a cache line with counters that all threads write to.
     is_strict: bool,
 }
 
@@ -226,7 +227,7 @@ impl Share {
         if self.0.is_strict { usual / 8 } else { usual }
     }
 
-    /// The most bytes that the connection holds in several charges.
+    /// The connection's limit in bytes. A single reservation may exceed it while the connection holds no other.
     #[must_use]
     pub fn limit(&self) -> usize {
         self.0.own.size

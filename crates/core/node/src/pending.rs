@@ -24,6 +24,7 @@ pub(crate) type Completion = oneshot::Sender<Completed>;
 pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
+    /// Once the state has met this condition of [`Handle::until`](crate::Handle::until), a reply becomes a failure.
     cutoff: Option<Arc<Cutoff>>,
     /// Times a client's request. `None` for internal requests.
     stopwatch: Option<Box<Stopwatch>>,

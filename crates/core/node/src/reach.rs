@@ -42,7 +42,7 @@ impl Reach {
 
 impl Handle {
     /// Sets the processes of a protocol that only other members reach. While there are any, this member's leader
-    /// priority has no effect. The caller repeats the call, for peers that connect later.
+    /// priority has no effect. The caller repeats the call, so that peers that connect later learn of that too.
     pub fn set_unreached(&self, protocol: ProtocolId, processes: Vec<String>) {
         let mut reach = self.reach();
         if !processes.is_empty() {

@@ -21,6 +21,7 @@ impl State {
         Ok(())
     }
 
+    /// Limits `rows` to the number of rows in the table.
     fn at_most(&self, table: TableId, rows: u64) -> u64 {
         rows.min(self.len(table) as u64)
     }
@@ -95,6 +96,7 @@ impl State {
 /// stay hidden from readers.
 pub(crate) struct Applying {
     edits: EditsMark,
+    /// The unfinished deletion of a range or of a lease's rows.
     bulk: Option<Bulk>,
     pending: Pending,
     time_milliseconds: u64,

@@ -17,7 +17,9 @@ const BYTES_PER_ROW: u64 = 4096;
 
 /// A bulk deletion, with the number of rows that remain.
 pub(crate) enum Bulk {
+    /// Consecutive rows, starting at the key `first`.
     Following { table: TableId, first: Key, rows: u64 },
+    /// The rows of a lease, ordered by table and key.
     Attached { lease: LeaseId, rows: u64 },
 }
 
@@ -72,7 +74,7 @@ fn cost(key: &[u8], row: &Row) -> u64 {
 }
 
 impl State {
-    /// The cost of freeing the memory that only `earlier` holds, in short rows.
+    /// The cost of freeing the memory that only the older clone `earlier` holds. One short row costs 1.
     pub fn freeing_cost(&self, earlier: &State) -> u64 {
         let changes = self.history_steps().saturating_sub(earlier.history_steps());
         changes.saturating_add(earlier.bytes().saturating_sub(self.bytes()) / BYTES_PER_ROW)

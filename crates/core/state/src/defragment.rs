@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use crate::{Row, State};
 
-/// A row counts for at least this many bytes of a step.
+/// A row counts as at least this many bytes against the limit of one [`State::defragment`] call.
 const ROW_COST: usize = 256;
 
 /// The progress of a pass over all tables.

@@ -214,6 +214,7 @@ pub(crate) struct Feed {
     /// The number of entries above the compaction point.
     revisions: usize,
     weight: u64,
+    /// The part of the cumulative `weight` that is at or below the compaction point.
     weight_compacted: u64,
     /// The weight of the revision at the compaction point.
     weight_at_point: u64,

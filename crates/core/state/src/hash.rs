@@ -8,7 +8,8 @@
 //! accident have the same sum with a probability of about 2^-128. The hash detects faults; it does not resist an
 //! attacker who searches for collisions.
 //!
-//! The hash does not cover the history and the feed, which follow from the same changes.
+//! The hash does not cover old row versions or the changes that are kept for watchers. Both follow from the same
+//! writes.
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -38,6 +39,7 @@ impl KeyHash {
         KeyHash { table, key: xxh3_128(key) }
     }
 
+    /// The contribution to the sum of this key with the encoded row `content`.
     fn with(self, content: &[u8]) -> u128 {
         let mut bound = [0; 33];
         bound[0] = self.table.0;
@@ -74,8 +76,8 @@ impl RunningHash {
         self.0 = self.0.wrapping_add(after.0.wrapping_sub(before.0));
     }
 
-    /// The sum with the compaction points of the protocols that are compacted beyond the shared point. Without any, it
-    /// is the same as in releases that have only the shared point.
+    /// Adds the compaction points of the protocols that are compacted beyond the *shared point*, up to which all are
+    /// compacted. One table identifies each protocol. Without such points, the sum is the same as in older releases.
     pub(crate) fn with_points(self, points: impl Iterator<Item = (TableId, u64)>) -> RunningHash {
         let contributions = points.map(|(table, point)| KeyHash::new(POINTS, &[table.0]).with(&point.to_le_bytes()));
         RunningHash(contributions.fold(self.0, u128::wrapping_add))

@@ -43,8 +43,8 @@ pub(crate) struct OldVersions {
     hidden: Tree<Option<Row>>,
     /// The revision up to which versions were hidden.
     hidden_until: u64,
-    /// The compaction point at which rows were last written or removed by an import. The rows that were current up to
-    /// there are unknown.
+    /// The compaction point at which an import last wrote or removed rows. The table's content at that revision and
+    /// before is unknown.
     pub(crate) replaced_at: u64,
 }
 

@@ -146,7 +146,7 @@ impl Leases {
         }
     }
 
-    /// Replaces one table's lease index with its index in `from`, for the merge of a branch.
+    /// Replaces one table's lease index with its index in `from`, for [`Branch::merge`](crate::Branch::merge).
     pub(crate) fn take_index(&mut self, from: &Leases, table: TableId) {
         *self.index_mut(table) = from.index(table).cloned().unwrap_or_default();
     }

@@ -31,7 +31,7 @@ const SHAPE_BYTES: usize = 2;
 /// The cache lines to prefetch when a row is found. They cover a row with a value of 100 bytes.
 const FETCHED_LINES: usize = 3;
 
-/// One version of one record. Clone is a reference count.
+/// One version of one record. A clone only increments a reference count.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Row(Shared);
 

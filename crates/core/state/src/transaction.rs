@@ -43,7 +43,7 @@ pub struct Transaction<'a> {
     is_marked: bool,
     /// The work of this thread when the transaction began.
     began: Work,
-    /// The cost and the written bytes at which one step should end.
+    /// The cost and the written bytes at which [`Transaction::is_spent`] becomes true.
     budget: (u64, u64),
     /// The records that each queue of a decision table keeps.
     pub(crate) decision_records: usize,
@@ -89,12 +89,14 @@ impl<'a> Transaction<'a> {
         Work::since(self.began)
     }
 
-    /// Sets the budget of one step: its [cost](Work::cost), and the bytes that it puts. There is none by default.
+    /// Sets the limits for [`Transaction::is_spent`]: the [cost](Work::cost), and the bytes put. There are none by
+    /// default.
     pub fn set_budget(&mut self, cost: u64, bytes_written: u64) {
         self.budget = (cost, bytes_written);
     }
 
-    /// Whether the budget is used up. Work that can go on in a later step stops here.
+    /// Whether the budget is used up. A caller that can split its work should then leave the rest to a later
+    /// transaction.
     pub fn is_spent(&self) -> bool {
         let work = self.work();
         work.cost() >= self.budget.0 || work.bytes_written >= self.budget.1

@@ -33,7 +33,7 @@ struct Counts {
     bytes_read: Cell<u64>,
     rows_written: Cell<u64>,
     bytes_written: Cell<u64>,
-    /// The cost at which the thread unwinds, and the work from which it counts.
+    /// The cost above which the thread unwinds, and the counts at the time when that limit was set.
     limit: Cell<Option<(u64, Work)>>,
 }
 

@@ -62,7 +62,7 @@ type Listed = (ProtocolId, Arc<Meter>, [Counts; ACTIVITY_PERIODS]);
 /// The sliding window. All arrays have the oldest period first.
 pub(super) struct Connections {
     starts: [Instant; ACTIVITY_PERIODS],
-    /// By the meter's ID.
+    /// The open connections, by [`Meter::id`].
     open: BTreeMap<u64, Listed>,
     /// The same IDs for each protocol.
     by_protocol: BTreeMap<ProtocolId, BTreeSet<u64>>,
@@ -104,7 +104,7 @@ impl Connections {
         self.by_protocol.get(&protocol).map_or(0, BTreeSet::len)
     }
 
-    /// The protocol's oldest open connection from this ID on.
+    /// The protocol's oldest open connection with an ID of at least `first`.
     pub(super) fn next(&self, protocol: ProtocolId, first: u64) -> Option<Arc<Meter>> {
         let (_, meter, _) = self.open.get(self.by_protocol.get(&protocol)?.range(first..).next()?)?;
         Some(Arc::clone(meter))

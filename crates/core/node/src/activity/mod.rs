@@ -37,6 +37,7 @@ use crate::{Handle, ProtocolId};
 pub(crate) struct Activity {
     /// The duration from which a request counts as slow: `limits.slow_request`.
     threshold: Duration,
+    /// The latencies of clients' writes.
     submissions: SharedHistogram,
     connections: Mutex<Connections>,
     refusals: Mutex<BTreeMap<ProtocolId, LimitRefusals>>,

@@ -82,8 +82,8 @@ impl LimitRefusals {
 
 impl Meter {
     /// Records that a limit has refused this client. `limit` is the configuration key, or a phrase with spaces such as
-    /// "the fixed limit of 128 keys". It never holds a client's text. A client that speaks the wrong protocol does not
-    /// count.
+    /// "the fixed limit of 128 keys". It never holds a client's text. Do not call this for a client that only speaks
+    /// the wrong protocol.
     ///
     /// The call has no effect before [`Handle::track`].
     pub fn note_limit(&self, limit: &str) {

@@ -77,11 +77,11 @@ pub struct RequestStages {
     /// From forwarding to the leader's response. The [`EntryTrace`](crate::EntryTrace) of the leader divides it
     /// further.
     pub leader: Duration,
-    /// Until this member had applied the entry.
+    /// From the leader's response until this member had applied the entry.
     pub applying: Duration,
     /// Reading the state, and making the answer.
     pub reading: Duration,
-    /// Until the connection took the answer.
+    /// From the finished reply until the connection's task took it.
     pub sending: Duration,
 }
 
@@ -123,6 +123,7 @@ pub struct SlowRequest {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     pub(crate) entry: Option<(u64, u64)>,
+    /// The time at which the request was passed to the leader.
     pub(crate) sent: Option<Instant>,
     pub(crate) responded: Option<Instant>,
     /// The time at which the event loop sent the reply to the client's task.
@@ -149,6 +150,7 @@ impl Progress {
 
 /// The timer of one pending request.
 pub(crate) struct Stopwatch {
+    /// The counters of the client's connection.
     meter: Arc<Meter>,
     began: Instant,
     is_write: bool,

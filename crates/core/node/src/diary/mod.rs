@@ -39,6 +39,7 @@ const SYNC_AFTER: Duration = Duration::from_secs(1);
 /// Timeout for writing the queued entries, before a read or a fatal stop.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 const CHECK: &str = ",\"check\":\"";
+/// The length of a line's end: [`CHECK`], eight hexadecimal digits, a quote and a brace.
 const CHECK_BYTES: usize = CHECK.len() + 10;
 
 /// Reads the diary in a data folder, also while its member runs. A missing diary counts as empty.

@@ -38,7 +38,9 @@ pub(super) struct Dispatcher {
     /// The protocol's first table, which selects its change feed.
     table: TableId,
     registry: Mutex<Registry>,
+    /// The bytes in this protocol's mailboxes.
     pub(super) held: Held,
+    /// The location of the rows, such as access lists, that decide which clients may see a change.
     pub(super) guards: OnceLock<Guards>,
     dispatched: watch::Sender<u64>,
     /// Earlier states with undispatched changes that the newest state has compacted.
@@ -107,6 +109,7 @@ impl Dispatcher {
         self.hand_out(view, large, &mut work)
     }
 
+    /// [`Dispatcher::step`] for one state. It adds its cost to `work`.
     fn hand_out(&self, view: &State, large: LargeRevision, work: &mut usize) -> bool {
         let mut registry = self.lock();
         let unguarded = Unguarded::new(self.guards.get().copied(), view);

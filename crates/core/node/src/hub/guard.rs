@@ -24,7 +24,7 @@ pub(super) struct Unguarded<'a> {
     guards: Option<Guards>,
     state: &'a State,
     notices: Vec<Weak<Notice>>,
-    /// The changes in this revision, by the guard's key. Each has the number of earlier notices, and the old row.
+    /// This revision's changes of guards, by key. Each has the number of earlier notices, and the guard's old row.
     replaced: BTreeMap<Vec<u8>, Vec<(usize, Option<Row>)>>,
 }
 

@@ -76,8 +76,8 @@ impl Mailbox {
         self.register(table.group(), token, |registry| registry.watch(self.id, &self.queue, token, (table, interest)))
     }
 
-    /// [`Mailbox::watch`] for the rows of `tables` whose keys have this digest, which is also the token. It takes about
-    /// 48 bytes.
+    /// [`Mailbox::watch`] for the rows of `tables` whose keys have this *digest* (a hash), which is also the token.
+    /// Such a watch takes about 48 bytes.
     ///
     /// Different keys can have the same digest, so the owner checks the key of each change. The tables belong to one
     /// protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.

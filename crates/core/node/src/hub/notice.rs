@@ -10,7 +10,7 @@ use state::{Change, Row};
 /// The overhead of a notice's allocations.
 const HEADER_BYTES: usize = 48;
 
-/// The bytes that the mailboxes of one protocol hold. Clones are the same count.
+/// A counter of the bytes in all watchers' queues of one protocol. Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Held(Arc<AtomicUsize>);
 

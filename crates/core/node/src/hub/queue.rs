@@ -43,8 +43,8 @@ pub enum Delivery {
     },
 }
 
-/// Names a mailbox. The lowest bit says whether it takes large values, so that the index of watches needs no room for
-/// that.
+/// Identifies a mailbox. The lowest bit says whether the mailbox takes large values, which saves a field in the index
+/// of watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct MailboxId(u64);
 

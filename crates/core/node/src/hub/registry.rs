@@ -31,9 +31,11 @@ pub(super) struct Registry {
     group: usize,
     /// Each subscriber is a mailbox and the token of one of its watches.
     index: InterestIndex<(MailboxId, u64)>,
+    /// The watches that store only a hash (*digest*) of their key.
     digests: DigestIndex,
     mailboxes: HashMap<MailboxId, Subscription>,
     capacity: Capacity,
+    /// The bytes that all mailboxes hold now.
     held: Held,
     /// The most bytes of all mailboxes together.
     pub(super) limit: usize,
@@ -42,6 +44,7 @@ pub(super) struct Registry {
     waking: ReaderWaker,
 }
 
+/// One mailbox's queue, and its watches by token.
 struct Subscription {
     queue: Arc<Queue>,
     watches: BTreeMap<u64, (TableId, Interest)>,

@@ -1,5 +1,6 @@
-//! The compact encoding of one revision's changes in the feed. Most changes are never read again, so readers decode
-//! them on demand. The encoded bytes are called the *text*:
+//! The compact encoding of one revision's changes in the *feed*, the list of changes for watchers. Most changes are
+//! never read again, so readers decode them on demand. The encoded bytes are called the *text*. Its integers have a
+//! variable length, and a *counted* field starts with its length:
 //!
 //! ```text
 //! integer   number of changes
@@ -29,7 +30,8 @@ const BEFORE: u8 = 1;
 const AFTER: u8 = 2;
 const LONG_KEY: u8 = 4;
 
-/// Keys of this length or more are shared, never copied. So the shorter keys of one [`Packed`] take less than 16 MiB.
+/// A key of this length or more is *long*: it is shared, never copied. A [`Packed`] has at most 4096 changes, so its
+/// other keys take less than 16 MiB.
 pub(crate) const LONG_KEY_BYTES: usize = 4096;
 
 /// The maximum number of a revision's changes that are searched for a long key. Nearly every revision has fewer.
@@ -41,7 +43,7 @@ const CHANGE_BYTES: usize = 6;
 /// The longest text that is built on the stack.
 const SMALL_TEXT_BYTES: usize = 192;
 
-/// How many rows of a revision are fetched ahead. Nearly every revision has no more.
+/// The most rows of a revision that are prefetched into the CPU cache. Nearly every revision has no more.
 const FETCHED_ROWS: usize = 4;
 
 /// Changes in order. Clone is a few reference counts.
@@ -100,7 +102,7 @@ impl Packed {
         Packed { text, rows: if long_keys.is_empty() { rows } else { Rows::WithLongKeys(Arc::new((rows, long_keys))) } }
     }
 
-    /// The long key of the change that put this row, if that change is among the first ones.
+    /// The long key of the change that put this row, if that change is among the first [`SEARCHED_CHANGES`].
     pub(super) fn long_key_of(&self, row: &Row) -> Option<Key> {
         let mut changes = self.unpack();
         for _ in 0..SEARCHED_CHANGES {
@@ -279,6 +281,7 @@ impl<'a> Unpacking<'a> {
         Some(ChangeRef { table, key, before, after, long_key })
     }
 
+    /// Decodes the next change's flags and table. Unless its key is long, the key goes into `self.key`.
     fn read(&mut self) -> Result<(u8, TableId), DecodeError> {
         let rows = self.text.byte()?;
         let table = TableId(self.text.byte()?);

@@ -16,6 +16,7 @@ pub(crate) struct SealedPage {
     /// The revision of the first entry. The next two fields also describe that entry.
     revision: u64,
     time_milliseconds: u64,
+    /// The estimated bytes of all the feed's changes, up to and including that entry.
     weight_through: u64,
     heads: Box<[Head]>,
     /// The first key of the page, followed by each entry's text, prefix-compressed against that key.

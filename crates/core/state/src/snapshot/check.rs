@@ -2,7 +2,7 @@
 //!
 //! Checksums alone are not enough: a row that was corrupted in memory is written with a valid checksum. So the check
 //! also hashes rows and leases, as [`Restore`](super::Restore) does. This costs about 0.2 µs a row, half as much as
-//! encoding it. Only the checksums cover the feed.
+//! encoding it. The retained changes (the *feed*) are covered only by the checksums.
 
 use super::chain::{Chain, VerifiedBlock};
 use super::parts::{Begin, End, read_leases, read_rows, require};
@@ -34,6 +34,7 @@ pub struct Check {
     begin: Begin,
     hash: RunningHash,
     leases: u64,
+    /// The state's hash according to the last block.
     written_hash: u128,
     sizes: Vec<TableSize>,
 }

@@ -30,6 +30,7 @@ pub(super) struct FeedReader {
 struct OpenEntry {
     revision: u64,
     time_milliseconds: u64,
+    /// The number of announced changes that are not read yet.
     missing: u64,
     pending: Pending,
 }

@@ -7,6 +7,9 @@
 //! - the lease index holds exactly the live rows that name a lease;
 //! - a revision is claimed before the first row of a versioned table changes, and its changes enter the feed together,
 //!   by `seal`.
+//!
+//! To *claim* a revision is to raise it by one. The *feed* lists a protocol's row changes for watchers, and `pending`
+//! collects them until the transaction ends.
 
 use std::ops::Bound;
 

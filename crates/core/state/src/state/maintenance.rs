@@ -1,12 +1,12 @@
-//! Local changes that no delta carries: freeing compacted history, moving rows in memory, and injecting faults.
+//! Local changes that are not replicated: freeing compacted history, moving rows in memory, and injecting faults.
 
 use super::State;
 use crate::row::Row;
 use crate::table::TableId;
 
 impl State {
-    /// Frees compacted history, with the work of about `budget` changes. Returns the number of revisions that still
-    /// wait. Clients see no change, so members may call this at different times.
+    /// Frees the old row versions of about `budget` compacted changes. Returns the number of revisions that remain to
+    /// be freed. Clients see no change, so members may call this at different times.
     pub fn reclaim(&mut self, mut budget: usize) -> usize {
         let State { catalog, tables, feeds, .. } = self;
         let mut waiting = 0;

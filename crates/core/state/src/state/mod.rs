@@ -10,6 +10,8 @@
 //! - `merge` takes over the tables of a branch.
 //! - `restore` fills a state from a snapshot.
 //! - `maintenance` has the local changes that no delta carries.
+//!
+//! The [crate's head](crate) defines feed, delta, compaction point and decision table.
 
 mod edit;
 mod maintenance;
@@ -355,7 +357,7 @@ impl State {
         self.leases.iter()
     }
 
-    /// Leases whose IDs are above `id`, in order of their IDs; all of them if there is none.
+    /// The leases with IDs above `id`, in order of their IDs. `None` selects all leases.
     pub fn leases_after(&self, id: Option<LeaseId>) -> LeaseIter<'_> {
         self.leases.after(id)
     }

@@ -28,7 +28,8 @@ impl TableLoader {
 }
 
 impl State {
-    /// Sets the revision, all compaction points and the time. The error is a table of an unknown protocol.
+    /// Sets the revision, the time, and the compaction points: `compacted` for all protocols, and `own_points` for
+    /// those that are further. The error is a table in `own_points` whose protocol is unknown.
     pub(crate) fn restore_revisions(
         &mut self,
         revision: u64,

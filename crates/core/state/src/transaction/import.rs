@@ -1,8 +1,9 @@
 //! Imports into a running state. [`Transaction::import_row`] stores a row with the revisions and the version that it had in
 //! another system. [`Transaction::withdraw`] removes a row.
 //!
-//! Neither enters the feed or the history, so clients must not use the table during an import. The last transaction
-//! claims a revision and compacts up to it. A table that was in use is also compacted before the import.
+//! Neither call notifies watchers or keeps old versions, so clients must not use the table during an import. The
+//! import's last transaction raises the revision, and compacts up to it. A table that was in use is also compacted
+//! before the import.
 
 use super::Transaction;
 use crate::delta::{LAST_ADVANCE, MAX_LARGE_ROW_BYTES};
@@ -12,7 +13,8 @@ use crate::state::{FIRST_REVISION, State};
 use crate::table::TableId;
 
 impl Transaction<'_> {
-    /// Stores a row with these numbers. Returns `false` if the same row already exists. Its lease need not exist yet.
+    /// Stores a row with the revisions, version and lease in `numbers`. Returns `false` if the same row already exists.
+    /// The lease need not exist yet.
     ///
     /// # Errors
     /// The numbers are invalid or in the future, or the row is too large. Nothing is written then.

@@ -15,7 +15,7 @@ use super::prefetch::Value;
 use super::split::{HALF, build_branch};
 use super::version::{ShortStamp, Stamp, Version};
 
-/// Up to this number of leaves become a run in the parent, rather than a branch of their own.
+/// The most leaves that become a run in the parent, rather than a branch of their own.
 const RUN: usize = HALF;
 /// The version number of all loaded nodes. A loaded tree shares no node with an earlier tree.
 const STAMP: Stamp = Stamp::FIRST;

@@ -11,9 +11,9 @@ use super::node::{MAX_SLOTS, Node, Slot};
 /// A node with uninitialised slots.
 pub(super) type UninitNode<V> = Box<Node<[MaybeUninit<Slot<V>>]>>;
 
-/// The maximum number of free nodes of one length. With slots of five words, that is 1.6 MB of nodes with up to 17
-/// slots, and 2.7 MB of longer ones. In a tree of 10,000,000 keys, 256 writes copy about 1,000 nodes, rarely more than
-/// this limit of one length.
+/// The maximum number of free nodes with `length` slots (a slot holds one child, in 40 bytes). In all, that is 1.6 MB
+/// of nodes with up to 17 slots, and 2.7 MB of longer ones. In a tree of 10,000,000 keys, 256 writes copy about 1,000
+/// nodes, and rarely exceed this limit for any length.
 fn max_free_nodes(length: usize) -> usize {
     if length <= 1 + WIDTH { 256 } else { 32 }
 }

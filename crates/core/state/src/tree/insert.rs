@@ -143,7 +143,8 @@ enum Obstacle {
     Full,
 }
 
-/// Finds the obstacle to adding `rest` to a branch whose capacity is `room` slots.
+/// Finds the obstacle to adding `rest` to a branch whose capacity is `room` slots. `indivisible` says that the branch
+/// is a partition that cannot be split now.
 fn obstacle<V>(node: &Branch<V>, rest: &[u8], room: usize, indivisible: bool) -> Obstacle {
     let run = node.run(rest[0]);
     let long = rest.len() - 1 > LEAF_LABEL_BYTES && !run.is_empty();

@@ -43,7 +43,7 @@ pub(super) fn strip_prefix<'a>(rest: &'a [u8], label: &[u8]) -> Option<&'a [u8]>
     equal(beginning, label).then_some(left)
 }
 
-/// Whether two strings are equal. Those that fit into a slot are compared by words that may overlap, without a call.
+/// Whether two strings are equal. Up to 16 bytes, it compares the first and the last word, which avoids `memcmp`.
 #[inline]
 pub(super) fn equal(one: &[u8], other: &[u8]) -> bool {
     fn ends<const N: usize>(one: &[u8], other: &[u8]) -> Option<bool> {

@@ -1,4 +1,4 @@
-//! Finding one key.
+//! Finding one key. The head of `tree::node` defines slot, label and branch.
 
 use std::ops::Bound;
 

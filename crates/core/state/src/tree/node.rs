@@ -194,7 +194,7 @@ impl<V> Branch<V> {
         Some(self.child_byte(at))
     }
 
-    /// The bytes of all slots; not for a partitioned branch.
+    /// The key bytes of all slots. For a partitioned branch, these are the first bytes of its partitions' ranges.
     pub(super) fn byte_list(&self) -> ByteList {
         let mut bytes = ByteList::EMPTY;
         (0..self.fan_out()).for_each(|at| bytes.push(self.child_byte(at)));

@@ -1,5 +1,5 @@
 //! An unbounded cursor that moves through the tree in key order, and rebuilds the key as it moves. Ranges and diffs are
-//! built on it.
+//! built on it. The head of `tree::node` defines slot, label, branch and partition.
 
 use std::ptr;
 

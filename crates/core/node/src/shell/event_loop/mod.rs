@@ -53,13 +53,13 @@ pub(super) struct EventLoop<S: Storage> {
     shared: Arc<Shared>,
     poller: Arc<Poller>,
     transport: Arc<Transport>,
-    /// `None` once the member has stopped. `Inbox::begin_turn` decides which thread may run a turn.
+    /// The member and its outputs, or `None` after the stop. `Inbox::begin_turn` decides which thread may run a turn.
     core: Mutex<Option<Core>>,
     log: Mutex<LogQueue<S>>,
 }
 
 struct LogQueue<S: Storage> {
-    /// Pending writes, in order. A leader's limit on uncommitted entries, or a follower's window, bounds them.
+    /// Pending writes, in order. The leader's limits on uncommitted and on unacknowledged entries bound them.
     writes: Vec<Write<Batch>>,
     /// `None` while a thread writes, and after a failure.
     writer: Option<Box<LogWriter<S>>>,

@@ -124,9 +124,11 @@ pub(in crate::shell) struct Core {
     pub(in crate::shell) turns: Turns,
     /// Writes for the log. The event loop takes them after each turn.
     pub(in crate::shell) writes: Vec<Write<Batch>>,
+    /// Requests to the thread that reads old entries from the log.
     pub(in crate::shell) fetches: Sender<Fetch>,
     pub(in crate::shell) log_index: LogIndex,
     pub(in crate::shell) transport: Arc<Transport>,
+    /// The snapshot files.
     pub(in crate::shell) store: Store,
     pub(in crate::shell) snapshot_sender: SnapshotSender,
     /// The queue of the continuous backup, if one is configured.
@@ -134,6 +136,7 @@ pub(in crate::shell) struct Core {
     pub(in crate::shell) diary: DiarySender,
     pub(in crate::shell) sync_times: Arc<SyncTimes>,
     pub(in crate::shell) runtime: tokio::runtime::Handle,
+    /// The newest view, for the task that delivers changes to watchers.
     pub(in crate::shell) published: watch::Sender<Arc<View>>,
     /// The last log index at the start, until the state has reached it. The state grows fast during this replay, so
     /// transparent huge pages are allowed. If a leader truncates that log, the replay lasts until new entries reach the

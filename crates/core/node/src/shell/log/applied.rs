@@ -169,7 +169,7 @@ impl AppliedEntries {
         }
     }
 
-    /// Waits this long without taking an entry. True as soon as the member has stopped.
+    /// Waits for the member's stop, for at most `timeout`, and returns whether it has stopped. No entry is taken.
     #[must_use]
     pub fn stops_within(&self, timeout: Duration) -> bool {
         let waited = self.0.changed.wait_timeout_while(self.0.lock(), timeout, |waiting| waiting.stopped.is_none());

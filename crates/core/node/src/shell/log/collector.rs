@@ -13,6 +13,7 @@ const ENTRIES_MAX: usize = 4096;
 pub(super) struct Collector<'a> {
     fetch: &'a Fetch,
     entries: Vec<Entry<Batch>>,
+    /// The approximate bytes of `entries`.
     weight: usize,
     next: Index,
 }

@@ -25,7 +25,8 @@ pub(in crate::shell) struct Places {
     end: (Sequence, LogId),
     /// The entries in the segments that a repair has set aside.
     pub(in crate::shell) set_aside: IntactEntries,
-    /// The newest segment in which a reader has found damage. The writer seals it, so that it can be purged.
+    /// The newest segment in which a reader has found damage. The writer moves on to a new segment, so that the damaged
+    /// one can be purged.
     pub(in crate::shell) damaged_generation: u64,
     /// The newest committed entry, which the writer stores after the last record.
     pub(in crate::shell) committed: LogId,

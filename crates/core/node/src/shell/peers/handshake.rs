@@ -39,6 +39,7 @@ const WELCOME: u8 = 0;
 const REFUSED: u8 = 1;
 const REMOVED: u8 = 2;
 const TO_NEWEST: u8 = 16;
+/// Maximum bytes of a string in a greeting of version 3, and in a refusal.
 const TEXT_MAX: usize = 512;
 
 /// The prefix of the refusal of a changed data folder. Diallers match on it, so no release may change it.
@@ -64,7 +65,7 @@ pub(super) enum Purpose {
 pub(super) struct Handshake {
     /// The ensemble's name.
     pub(super) ensemble: String,
-    /// The ensemble's ID, or 0 while the dialler does not know it.
+    /// The ensemble's ID. While the dialler does not know it, this is 0 or a placeholder for the initial revision.
     pub(super) ensemble_id: u64,
     pub(super) from: NodeId,
     pub(super) to: NodeId,

@@ -21,7 +21,8 @@ use member::release::Release;
 
 /// Maximum number of guests. It exceeds the number of voters of an ensemble.
 pub(super) const UNKNOWN_PEERS_MAX: usize = 16;
-/// The lanes to each peer. Each has one connection in each direction, so a peer has four connections.
+/// The *lanes* to each peer keep control messages apart from bulk data. Each has one connection in each direction, so a
+/// peer has four connections.
 pub(super) const LANES: [Lane; 2] = [Lane::Control, Lane::Bulk];
 
 /// The current peers, including guests. A change makes a new set.
@@ -92,7 +93,7 @@ impl PeerSet {
         peer_set
     }
 
-    /// The set with the dialler added as a guest. `None` if there are too many guests.
+    /// The set with the sender of `handshake` added as a guest. `None` if there are too many guests.
     pub(super) fn receive(&self, handshake: &Handshake) -> Option<PeerSet> {
         let address = MemberAddress {
             id: handshake.from,

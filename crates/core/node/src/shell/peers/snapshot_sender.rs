@@ -90,6 +90,7 @@ impl SnapshotSender {
         }
     }
 
+    /// One attempt: connects, and sends the bytes that the peer lacks. `at` gets the offset that the attempt reached.
     async fn send_rest(&self, to: NodeId, file: &Arc<SourceFile>, at: &mut u64) -> Result<(), HandshakeError> {
         let mut stream = self.transport.dial_for_snapshot(to).await?;
         crash_site("transfer.send.before-length");

@@ -1,7 +1,7 @@
 //! Waiting for the lock of the snapshot folder, when a member restarts within one process.
 //!
-//! A thread of the previous run may still hold the lock. The scrub and the snapshot writer have a low priority, so on a
-//! busy machine they can outlast the timeout of the stop.
+//! A thread of the previous run may still hold the lock. The threads that verify files and write snapshots have a low
+//! priority, so on a busy machine they can outlast the timeout of the stop.
 
 use std::time::{Duration, Instant};
 

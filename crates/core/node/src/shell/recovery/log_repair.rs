@@ -10,9 +10,9 @@
 //!   marks the last acknowledged entry as *missing*. Until the log reaches that entry, the member does not campaign,
 //!   and votes only for candidates whose log reaches it.
 //!
-//! Every record holds the ballot, and so does the end note after the last record. If the log's end is lost with its
-//! note, the member cannot know its *promises*: its vote and its acknowledgements. Its start is refused, and it must
-//! join as a new member.
+//! Every record holds the ballot, and so does the *end note*, a summary that follows the last record. If the log's end
+//! is lost with its note, the member cannot know its *promises*: its vote and its acknowledgements. Its start is
+//! refused, and it must join as a new member.
 
 use std::path::Path;
 
@@ -57,12 +57,13 @@ pub(super) struct LogRepair<'a> {
 
 /// The vote and the acknowledgements that a possibly damaged log records.
 pub struct Promises {
-    /// Its newest ballot, the last entry that it acknowledged, and its newest commit.
+    /// The log's newest ballot, the last entry that the member acknowledged, and the newest commit.
     pub mark: DurableMark,
     /// Whether the end of the log was found. Otherwise the member may have promised more than `mark`.
     pub is_complete: bool,
-    /// A record of an unknown format.
+    /// The sequence number of the first record of an unknown format.
     pub unsupported: Option<Sequence>,
+    /// The result of the scan of the segments, which is needed to replace the log.
     salvage: Salvage,
 }
 
@@ -138,7 +139,7 @@ impl LogRepair<'_> {
         files.and_then(|files| IntactEntries::index(storage, files)).map_err(|source| self.unreadable(source.into()))
     }
 
-    /// Whether the newest membership on this disk has no other member. A learner has the entries too.
+    /// Whether the newest membership on this disk has no other member. Learners count, because they have entries too.
     fn is_alone(&self, intact: IntactEntries, snapshot: Option<&SnapshotMeta>) -> bool {
         let known = intact.membership.into_iter().chain(snapshot.map(|meta| (meta.last, meta.membership.clone())));
         let newest = known.max_by_key(|(id, _)| *id).map(|(_, membership)| membership);

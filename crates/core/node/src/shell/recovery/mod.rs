@@ -154,6 +154,7 @@ pub(super) fn peers_folder(
     Ok((identities, problem))
 }
 
+/// The newest intact snapshot, if there is one.
 type Found = Option<(SnapshotMeta, State)>;
 /// The result of a replay: Raft's initial state, the positions of the records, and the open log.
 type Folded<S> = (Recovered<Batch>, Layout, Log<S>);

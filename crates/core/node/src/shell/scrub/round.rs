@@ -24,6 +24,7 @@ pub struct ScrubRound<S: Storage> {
     log: S,
     index: LogIndex,
     snapshots: S,
+    /// The files that are still to be read.
     rest: VecDeque<Target>,
     /// Whether the snapshots are in `rest`. They are listed only after all segments are read.
     listed: bool,
@@ -52,6 +53,7 @@ pub enum ScrubStep {
 #[derive(Clone, Debug, Default)]
 pub struct DamagedSegments {
     segments: BTreeMap<u64, (String, String)>,
+    /// The number of checks so far whether the segments are purged.
     checks: u32,
 }
 

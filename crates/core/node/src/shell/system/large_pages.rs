@@ -56,6 +56,7 @@ impl Drop for LargePages {
     }
 }
 
+/// Applies `change` to the number of guards, and then allows or disables large pages accordingly.
 fn count(change: impl FnOnce(usize) -> usize) {
     let mut holders = HOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
     *holders = change(*holders);

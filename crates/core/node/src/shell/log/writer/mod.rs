@@ -89,8 +89,8 @@ pub struct LogWriter<S: Storage> {
     times: Arc<SyncTimes>,
     /// Bytes of records since this member started.
     bytes_written: u64,
-    /// Records that are not durable yet, in order. A leader's limit on uncommitted entries, or a follower's window,
-    /// bounds them.
+    /// Records that are not durable yet, in order. The leader's limits on uncommitted and on unacknowledged entries
+    /// bound them.
     queue: VecDeque<Piece>,
     /// A durable base whose older segments are not purged yet.
     pending_purge: Option<Index>,
@@ -171,6 +171,7 @@ impl<S: Storage> LogWriter<S> {
             && (self.reported.is_none() || self.space_checked_at.elapsed() >= RETRY_FULL_DISK_EVERY)
     }
 
+    /// Whether the member knows a newer commit than the end note holds.
     fn lacks_commit(&self) -> bool {
         self.layout.index.lock().committed > self.layout.mark.committed
     }
@@ -198,7 +199,8 @@ impl<S: Storage> LogWriter<S> {
         note
     }
 
-    /// Flushes the queue, purges, and posts the results to the inbox. The calling core thread must then run a turn.
+    /// Flushes the queue, purges, and posts the results to the inbox. The caller must then run a turn of the event
+    /// loop.
     pub(in crate::shell) fn work(&mut self, shared: &Shared) -> Result<(), AppendError> {
         if self.is_shortage_due() {
             self.replenish()?;

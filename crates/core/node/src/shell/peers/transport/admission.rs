@@ -121,7 +121,7 @@ impl Transport {
         Ok(self.peer(handshake.from).expect("the peer was just added"))
     }
 
-    /// Logs the refusal, and sends it to the dialler.
+    /// Logs the refusal, and sends it to the dialler. `first` selects the response codes of the oldest release.
     pub(super) async fn refuse(
         &self,
         stream: &mut MaybeTls,

@@ -1,8 +1,8 @@
 //! Reading of the inbound lanes: decodes frames, and posts them as events for the member.
 //!
-//! A *lane* carries either control messages or bulk data, with one connection in each direction. Its task waits for the
-//! first bytes of a message, and until all four connections are established. Then it gives the socket to the event
-//! loop, and only waits for an error or a timeout.
+//! A peer has two *lanes*, for control messages and for bulk data, each with one connection in each direction. An
+//! inbound connection's task waits for the first bytes of a message, and until all four connections are established.
+//! Then it gives the socket to the event loop, and only waits for an error or a timeout.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
@@ -29,7 +29,7 @@ pub(in crate::shell) const READ_BYTES: usize = 64 * 1024;
 /// Bytes that one lane may read before the other lanes and the member run. Unit tests use less, so that a socket's
 /// buffer can hold several times this limit.
 const BYTES_PER_TURN: usize = if cfg!(test) { 8 * 1024 } else { 1024 * 1024 };
-/// The interval of `Event::Receiving` while a large message arrives.
+/// While a large message delays the peer's later ones, `Event::Receiving` reports the progress at this interval.
 const RECEIVING_EVERY: Duration = Duration::from_millis(100);
 /// The largest frame that is accepted from a peer, in bytes: an append of several entries of bounded size.
 const FRAME_MAX: usize = 64 * 1024 * 1024;
@@ -46,7 +46,8 @@ struct EntryCopier {
 }
 
 impl EntryCopier {
-    /// Copies an append's entries into their own allocations, while other messages fill most of the buffer.
+    /// Copies an append's entries into their own allocations, while other messages fill most of the buffer. `weight` is
+    /// the message's approximate size in bytes.
     fn separate(&mut self, message: &mut PeerMessage, weight: usize) {
         let PeerMessage::Raft(Envelope { message: Message::AppendEntries { entries, .. }, .. }) = message else {
             self.excess = (self.excess + weight).min(16 * MIXED_BYTES);
@@ -89,12 +90,15 @@ impl Drop for Registration<'_> {
 struct Inbound {
     peer: Arc<Peer>,
     lane: Lane,
+    /// The peer's count of disconnections when this connection began. Once that count changes, messages are dropped.
     generation: u64,
+    /// The peer's traffic counters.
     flow: Arc<Flow>,
     socket: TcpStream,
     decryptor: Option<Decryptor>,
     received: BytesMut,
     copier: EntryCopier,
+    /// The start of the current [`RECEIVING_EVERY`] interval, while a bulk message is incomplete.
     partial_since: Option<Instant>,
     received_at: Instant,
     /// Sends the connection's error to its task. `None` afterwards.
@@ -158,7 +162,8 @@ impl Transport {
         Ok(registration)
     }
 
-    /// Queues the messages of a lane that the poller has reported. The caller must then run a turn, or hand it over.
+    /// Queues the messages of a lane that the poller has reported. The caller must then run a turn of the event loop,
+    /// or wake a thread for it. `is_closing` says that the poller has also seen the end of the connection.
     pub(in crate::shell) fn read(&self, token: u64, is_closing: bool, buffer: &mut [u8]) {
         let Some(inbound) = lock(&self.inbounds.lanes).get(&token).cloned() else { return };
         let mut inbound = lock(&inbound);

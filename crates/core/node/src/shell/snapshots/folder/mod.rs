@@ -385,6 +385,7 @@ impl<S: Storage> Snapshots<S> {
         Ok(file)
     }
 
+    /// Gives a verified file its final `name` durably, and keeps only the newest `keep` snapshots.
     fn finish(&mut self, file: &S::File, unfinished: &str, name: &str, keep: usize) -> io::Result<()> {
         self.storage.sync(file)?;
         crash_site("snapshot.before-rename");

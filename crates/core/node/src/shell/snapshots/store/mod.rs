@@ -31,6 +31,7 @@ mod recheck;
 #[cfg(test)]
 mod tests;
 
+/// The most bytes of a *piece*, the unit in which a transfer reads and writes the file.
 pub(in crate::shell) const PIECE_BYTES: usize = 256 * 1024;
 /// The byte by which the receiver confirms that it has saved the snapshot.
 pub(in crate::shell) const KEPT: u8 = 1;
@@ -275,6 +276,7 @@ impl Store {
         work(&mut self.snapshots.lock().expect("no holder of the snapshots panics"))
     }
 
+    /// Runs `work` under the folder's lock, on a blocking thread.
     pub(in crate::shell) async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Snapshots<Folder>) -> io::Result<T> + Send + 'static,
