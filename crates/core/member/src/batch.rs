@@ -79,7 +79,7 @@ impl Batch {
         self.spans().map(|span| self.0.slice(span)).collect()
     }
 
-    /// The deltas, in order, without an allocation or a count of references.
+    /// The deltas, in order, without an allocation or a change of the buffer's reference count.
     pub(crate) fn borrowed_deltas(&self) -> impl Iterator<Item = &[u8]> + Clone {
         self.spans().map(|span| &self.0[span])
     }

@@ -20,7 +20,9 @@ pub(crate) const MILLISECOND: u64 = 1_000_000;
 /// [`AwakeClock::STEP`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AwakeClock {
+    /// The running time so far, in nanoseconds.
     awake: u64,
+    /// The monotonic time of the last advance, in nanoseconds.
     last: u64,
 }
 

@@ -13,7 +13,9 @@ use crate::Batch;
 /// An encoder whose output is a list of buffers, so that large payloads are shared and not copied.
 #[derive(Debug)]
 pub struct Writer {
+    /// The finished buffers.
     parts: Vec<Bytes>,
+    /// The open buffer, which follows `parts`.
     fields: BytesMut,
     length: usize,
 }

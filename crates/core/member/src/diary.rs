@@ -29,7 +29,8 @@ pub struct DiaryEntry {
 pub(crate) const SNAPSHOT_FAILED: &str = "cannot write a snapshot";
 
 impl DiaryEntry {
-    /// Whether its log level is `warn`: a file is damaged, or space runs out or is back.
+    /// Whether the entry is logged at level `warn`: it concerns disk space, the quota, damage, divergence or a failed
+    /// snapshot.
     #[must_use]
     pub fn is_warning(&self) -> bool {
         matches!(self.kind, DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage | DiaryKind::Divergence)

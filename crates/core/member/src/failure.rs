@@ -51,11 +51,11 @@ pub enum Reason {
         /// `limits.request_bytes`.
         limit: u64,
     },
-    /// The request would change more than one entry of the log may hold.
+    /// The request's changes do not fit one log entry, or its reply does not fit the queue to a peer.
     ChangesTooMuch {
-        /// Bytes of the row changes it would make.
+        /// The bytes of the row changes, or of the reply.
         bytes: u64,
-        /// `limits.change_bytes`.
+        /// `limits.change_bytes`, or `limits.peer_queue_bytes` for a reply.
         limit: u64,
     },
     /// The request would make the state grow, and the quota is used up. Such a refusal breaks no stream: later

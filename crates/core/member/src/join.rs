@@ -13,7 +13,7 @@ use crate::MemberAddress;
 pub struct JoinRequest {
     /// The ensemble's name.
     pub ensemble: String,
-    /// The member, under its present number. The request never removes a member with a higher number.
+    /// The joining member, with its current number. The request never removes a member with a higher number.
     pub member: MemberAddress,
     /// A peer knows that number with another data folder.
     pub is_refused: bool,

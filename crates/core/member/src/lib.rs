@@ -17,13 +17,17 @@
 //!
 //! # Terms
 //!
-//! - A *turn* is one iteration of the event loop, which runs on a *core thread*.
+//! - A *turn* is one iteration of the event loop, which runs on a *core thread*. It ends with a *drain*, in which the
+//!   shell collects the effects.
 //! - A *room* is a module of [`Member`] that owns a part of its state.
 //! - A *front end* is the part of a protocol that serves client connections.
 //! - A *stream* is a sequence of requests that keep their order, normally those of one connection.
 //! - A *barrier* waits until the local state is recent enough for a linearizable read (Raft's ReadIndex).
 //! - A *touch* is a lease keepalive that the leader does not acknowledge.
 //! - A *lane* is a connection to a peer, either for control messages or for bulk data.
+//! - A *step* is one call of a protocol, with bounded work. A long request takes several steps.
+//! - The *awake clock* is a monotonic clock that omits pauses of this process. Values named `awake` come from it.
+//! - The *history* holds the old revisions of rows, for watches and for reads of the past.
 //! - The *running hash* covers all rows. Members compare it to detect a *diverged* state.
 //! - The *scrub* rereads the member's files in the background to find corruption.
 //! - The *diary* is a member's local record of elections and faults.

@@ -95,9 +95,9 @@ pub enum PeerMessage {
         /// The sender's running hash after that entry.
         hash: u128,
     },
-    /// Requests a snapshot from the leader, to replace the sender's diverged state.
+    /// Requests a snapshot: from the leader to replace a diverged state, or from any peer to repair a log.
     WantState {
-        /// The index after which the sender's log begins. The snapshot must reach at least this index.
+        /// The snapshot must reach at least this index.
         above: u64,
     },
     /// All members have the log on disk up to this entry, so the entries may be evicted from memory. The leader sends
@@ -161,8 +161,7 @@ pub enum PeerMessage {
         /// The answer.
         answer: PeerAnswer,
     },
-    /// Reports whether the sender is unfit to lead. An unfit member does not get the leadership because of its
-    /// priority.
+    /// Reports whether the sender is unfit to lead. The leader ignores the higher priority of an unfit member.
     Unfit {
         /// `false` withdraws an earlier report.
         is_unfit: bool,
@@ -207,7 +206,7 @@ pub enum RepairMessage {
 pub struct Inventory {
     /// The last entry that its newest snapshot covers.
     pub snapshot: Index,
-    /// The entries of its log, and those that it has set aside.
+    /// The entries of its log, and the intact entries of its damaged log files.
     pub spans: Spans,
 }
 
@@ -217,7 +216,7 @@ pub struct Inventory {
 pub struct ProgressReport {
     /// The sender's wall clock.
     pub unix_milliseconds: u64,
-    /// The time until its leaky bucket of recent elections is empty.
+    /// A measure of recent elections: each election adds a fixed time, and the sum falls in real time.
     pub elections_milliseconds: u64,
     /// The sender leads, and a lane from the receiver has been silent for an election timeout.
     pub misses_receiver: bool,
@@ -363,13 +362,13 @@ impl LeaderResponse {
 pub enum Decline {
     /// The receiver is not the leader. The sender retries when it knows another leader.
     NotLeader,
-    /// The leader does not have this protocol.
+    /// The leader does not have this protocol, or not all members are known to have its tables.
     UnknownProtocol(ProtocolId),
-    /// The request would change more bytes of rows than one entry may hold.
+    /// The request's changes do not fit one log entry, or its reply does not fit the queue to a peer.
     TooLarge {
-        /// Bytes of the changes.
+        /// The bytes of the changes, or of the reply.
         bytes: u64,
-        /// The leader's `limits.change_bytes`.
+        /// The leader's `limits.change_bytes`, or its `limits.peer_queue_bytes` for a reply.
         limit: u64,
     },
     /// An earlier request of its stream waited too long and was dropped.

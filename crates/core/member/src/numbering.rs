@@ -28,7 +28,7 @@ pub fn next_number(id: u64, last: u64) -> NodeId {
     NodeId(if same_round > last { same_round } else { same_round.saturating_add(ID_MAX + 1) })
 }
 
-/// The next free id and its number, where numbers up to `last` were given before.
+/// The lowest number above `last` whose ID is free. `last` is the highest number that was ever assigned.
 pub fn next_free(last: u64, is_taken: impl Fn(u64) -> bool) -> NodeId {
     let free = |number: &u64| number & ID_MAX != 0 && !is_taken(number & ID_MAX);
     // An ensemble has far fewer members than there are ids.

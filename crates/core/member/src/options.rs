@@ -107,7 +107,7 @@ pub struct Limits {
     /// Bytes that requests, answers and watches of all clients may hold. At the limit, the member stops reading or
     /// refuses.
     pub client_memory_bytes: usize,
-    /// How many protocols have a port on this member. Each has a reserve of `client_memory_bytes`.
+    /// How many protocols have a port on this member. A share of `client_memory_bytes` is reserved for each.
     pub served_protocols: usize,
     /// The [cost](state::Work::cost) of one step of a decision. A decision that costs four times as much runs in the
     /// background.
@@ -122,8 +122,8 @@ pub struct Limits {
     /// Bytes of the row changes of one request; more are refused (`Reason::ChangesTooMuch`). The limit is far above
     /// `request_bytes`, but a deletion of many rows can reach it.
     pub change_bytes: usize,
-    /// Short rows that one turn deletes; each 4 KiB of a row count as one more. The rest goes in the next turns, and no
-    /// reader sees the deletion before its end. The same limit applies to the other edits of a long delta.
+    /// The most rows that one turn deletes. Each 4 KiB of a row count as one more row. Later turns delete the rest, and
+    /// no reader sees the deletion before its end. The same limit applies to the other edits of a long delta.
     pub deleted_per_turn: usize,
     /// Bytes that wait for one peer on one lane; beyond it the member closes the connection and reconnects.
     pub peer_queue_bytes: usize,
@@ -137,14 +137,14 @@ pub struct Limits {
     pub history_revisions: usize,
     /// The age beyond which the leader compacts history, however little it is. Zero: no such bound.
     pub history_age: Duration,
-    /// Records that each queue of a protocol's decision table keeps; beyond it the oldest one is evicted.
+    /// The most records in each queue of a [decision table](state::TableId::decision_table). The oldest is evicted.
     pub decision_records: usize,
     /// Bytes of live keys, rows and leases above which the diary, the status and the metrics warn.
     pub quota_soft_bytes: u64,
     /// Bytes of live keys, rows and leases above which writes that add data are refused (`Reason::OverQuota`).
     pub quota_hard_bytes: u64,
-    /// Bytes that these two quotas add for each row, and again for its lease. Not 0 if the quota follows from
-    /// `memory_bytes`.
+    /// The memory overhead that the soft and the hard quota count for each row, and twice for a row with a lease. It is
+    /// 0 unless the quota is derived from `memory_bytes`.
     pub quota_row_bytes: u64,
     /// The name of each protocol, and the bytes above which its own growth is refused (`Reason::OverQuota`).
     pub protocol_quotas: &'static [crate::ProtocolQuota],

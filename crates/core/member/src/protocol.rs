@@ -22,7 +22,7 @@ pub struct Context {
     pub expiry: Option<Expiry>,
 }
 
-/// The leader's knowledge of a lease that ran out. It is evidence for records: no decision may depend on it.
+/// The leader's knowledge of an expired lease. Protocols may record it for operators, but no decision may depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
     /// The time since the leader's election, without its pauses.

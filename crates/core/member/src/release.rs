@@ -28,8 +28,8 @@ pub const QUESTIONS_VERSION: u16 = 9;
 pub(crate) const HISTORY_ROOM_VERSION: u16 = 9;
 /// From this version on, leaders write [decision tables](TableId::decision_table).
 pub const DECISIONS_VERSION: u16 = 8;
-/// From this version on, members understand announced deltas, the connection of a request, and failures after a panic
-/// or a step.
+/// From this version on, members understand announced deltas, the `client` of a forwarded request, and the responses
+/// `Panicked` and `Unfinished`.
 pub(crate) const BACKGROUND_VERSION: u16 = 7;
 /// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
 pub(crate) const HELD_VERSION: u16 = 5;

@@ -1,8 +1,8 @@
 //! First revision and first term of a restored ensemble.
 //!
-//! A restored ensemble must not reuse revisions. A backup does not show which revisions were issued after it, by loads
-//! or by earlier restores, so the first revision derives from the wall clock. Each member restores by itself, and all
-//! must get the same state. So the restore only leaves a mark in the roster, and the first leader reads the clock.
+//! A restored ensemble must not reuse revisions. A backup does not show which revisions were issued after it, so the
+//! first revision derives from the wall clock. Each member restores by itself, and all must get the same state. So the
+//! restore only leaves a mark in the roster, and the first leader reads the clock.
 
 use bytes::Bytes;
 use raft::{Membership, Term};
@@ -10,12 +10,12 @@ use raft::{Membership, Term};
 use crate::release::{FeatureLevel, NEWEST_VERSION};
 use crate::roster::Roster;
 
-/// [`Roster::rest`] from the restore until the founding.
+/// The value of [`Roster::rest`] from the restore until the first leader has chosen the ensemble ID.
 const MARK: &[u8] = b"restored";
 /// 2026-01-01, from which the clock's revisions count.
 const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
-/// More than an ensemble writes on average. Revisions keep to 14 digits until 2057: Lua's `cjson` rounds longer
-/// numbers.
+/// The rate at which the first revision grows with the clock. It exceeds an ensemble's average write rate. Revisions
+/// stay within 14 digits until 2057, which matters because Lua's `cjson` rounds longer numbers.
 const REVISIONS_PER_MILLISECOND: u64 = 100;
 /// The most revisions that the clock can add. It limits the effect of a wrong clock.
 const ADDED_REVISIONS_MAX: u64 = 1 << 56;

@@ -220,14 +220,14 @@ pub struct Members {
     pub version: u64,
     /// Whether the ensemble is in joint consensus.
     pub changing: bool,
-    /// The members, in the order of their ids.
+    /// The members, in the order of their numbers.
     pub list: Vec<MemberEntry>,
 }
 
 /// One of the [`Members`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberEntry {
-    /// Its id, name, addresses and priority.
+    /// The member's number, name, addresses and priority.
     pub address: MemberAddress,
     /// Whether the member is a voter, and not a learner.
     pub voter: bool,
@@ -262,7 +262,7 @@ impl Members {
         }
     }
 
-    /// The member with this id.
+    /// The member with this number.
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<&MemberEntry> {
         self.list.iter().find(|member| member.address.id == id)

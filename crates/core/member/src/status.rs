@@ -37,7 +37,7 @@ pub struct Status {
     pub revision: u64,
     /// History up to here is compacted.
     pub compacted: u64,
-    /// The running hash over all rows, and the index it belongs to.
+    /// The applied index, and the running hash over all rows at that index.
     pub hash_at: (u64, u128),
     /// Bytes of live keys, rows and leases.
     pub state_bytes: u64,
@@ -48,7 +48,7 @@ pub struct Status {
     /// The part of `state_bytes` that each protocol holds, without
     /// [`Limits::quota_row_bytes`](crate::Limits::quota_row_bytes).
     pub usage: crate::Usage,
-    /// All members, in the order of their ids.
+    /// All members, in the order of their numbers.
     pub members: Vec<MemberStatus>,
     /// Changes of role, term or leader, the newest last; bounded.
     pub changes: Vec<RoleChange>,
@@ -204,7 +204,7 @@ impl Status {
         self.stall.is_some() && self.findings.contains(&Finding { member: self.id, kind: FindingKind::Behind })
     }
 
-    /// The member with this id.
+    /// The member with this number.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&MemberStatus> {
         self.members.iter().find(|member| member.id == id)
@@ -327,7 +327,7 @@ impl MemberRole {
 /// One member as seen from this one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its id.
+    /// The member's number: see [`crate::numbering`].
     pub id: NodeId,
     /// Its name.
     pub name: String,
@@ -376,13 +376,13 @@ pub struct Counters {
     pub proposed: u64,
     /// Requests sent on to the leader.
     pub forwarded: u64,
-    /// Linearizable reads answered.
+    /// Linearizable reads that this member's clients have requested.
     pub barriers: u64,
     /// Heartbeats that this leader sent more than one interval late.
     pub late_heartbeats: u64,
     /// Comparisons of this member's state with the leader's.
     pub digests: u64,
-    /// How often this member's state differed from the leader's and was replaced.
+    /// How often a repair has replaced this member's state.
     pub healed: u64,
     /// Requests that failed.
     pub failed: u64,

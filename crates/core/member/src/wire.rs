@@ -16,10 +16,10 @@ use crate::message::Remaining;
 use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, Topic};
 use crate::{Batch, MembershipChange, ProtocolId, Refused, StreamId};
 
-/// The number of the one Raft group, in messages and in records of the log.
+/// The number of the ensemble's only Raft group.
 pub const GROUP: u32 = 0;
 
-/// Length and checksum.
+/// The size of a frame's header: the length and the checksum.
 pub const FRAME_HEADER_BYTES: usize = 8;
 
 /// Why a peer's bytes are not a frame. The connection they came on is closed.
@@ -48,7 +48,7 @@ pub enum BadFrame {
 #[must_use]
 pub fn encode_frame(message: &PeerMessage) -> Vec<Bytes> {
     let mut writer = Writer::default();
-    // Room for the header, so that most frames are one part.
+    // Reserve the header's bytes, so that most frames need only one buffer.
     writer.u64(0);
     write_message(&mut writer, message);
     let length = u32::try_from(writer.length() - FRAME_HEADER_BYTES).expect("messages are bounded far below 4 GiB");

@@ -86,7 +86,7 @@ impl Members {
     }
 }
 
-/// Returns the membership with `identity` as its ensemble ID, and without the mark of a restore.
+/// Returns the membership with `identity` as its ensemble ID, and without the mark that [`crate::restored`] sets.
 pub(crate) fn founded(membership: &Membership, identity: u64) -> Membership {
     let mut roster = Roster::of(membership);
     roster.identity = identity;
@@ -120,6 +120,7 @@ fn add(
         return Err(Refused::IdUsed { id: member.id, least: roster.last_id + 1 });
     }
     let member = MemberAddress { id, ..member.clone() };
+    // The voters, and the learners that will be promoted automatically.
     let to_vote = target.voters.len() + target.learners.values().filter(|learner| learner.promote).count();
     if !learner && to_vote >= VOTERS_MAX {
         return Err(Refused::TooManyVoters { limit: VOTERS_MAX as u64 });

@@ -15,6 +15,7 @@ use crate::{Batch, DiaryKind};
 struct ApplyAhead {
     index: Index,
     incremental: IncrementalApply,
+    /// Whether the copy has all changes of the entry.
     is_whole: bool,
 }
 

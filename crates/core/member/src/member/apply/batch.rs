@@ -15,8 +15,8 @@ pub fn apply_batch(state: &mut State, batch: &Batch) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether deltas delete more rows than one turn should, or one of them has more edits than a decision on the core
-/// thread makes.
+/// Whether the deltas need several turns: together they delete more than `limits.deleted_per_turn` rows that they do
+/// not list, or one delta has more than `limits.step_rows` edits.
 pub(in crate::member) fn takes_long<'a>(
     state: &State,
     mut deltas: impl Iterator<Item = &'a [u8]> + Clone,

@@ -64,7 +64,8 @@ impl StateMachine {
     /// The bytes of committed entries that Raft may deliver now, up to `most`. A long entry is held back until it is
     /// prepared, and this call advances that work: see [`ahead`].
     ///
-    /// `leading_term` is the term in which this member decides requests, if it does.
+    /// `leading_term` is the term in which this member decides requests, if it does. `replaces_state` is set while a
+    /// repair replaces the state. In both cases no entry needs preparation.
     pub(super) fn applicable(
         &mut self,
         environment: &mut Environment,
@@ -248,7 +249,8 @@ impl StateMachine {
         self.publication.defragment(environment, working.unwrap_or(&mut self.state));
     }
 
-    /// Schedules a publication of the same rows in less memory. A leader passes its fully committed working state.
+    /// Schedules a publication after reclaiming or defragmenting, which change no row. A leader passes its fully
+    /// committed working state as `settled`.
     pub(super) fn publish_same_rows(&mut self, settled: Option<&State>) {
         if let Some(settled) = settled {
             self.state = settled.clone();

@@ -8,9 +8,9 @@ use crate::Now;
 use crate::clock::MILLISECOND;
 use crate::member::common::environment::Environment;
 
-/// The smallest budget of a turn for reclaiming, in changes.
+/// The smallest budget of a turn for reclaiming, in row changes of the history.
 const RECLAIM_PER_TURN: u64 = 1024;
-/// The largest budget of a turn for reclaiming, in changes. Later turns make up for a turn that added more.
+/// The largest budget of a turn for reclaiming, in row changes. Later turns reclaim the rest.
 const RECLAIM_AT_MOST: u64 = 32 * 1024;
 /// Bytes of rows that are moved in one turn.
 const DEFRAGMENT_PER_TURN: usize = 128 << 10;

@@ -75,8 +75,7 @@ impl Backlog {
         self.add(&request).push_front(request.source(), request);
     }
 
-    /// Removes the next request of a protocol that `is_open` accepts. Its second argument is whether the request is
-    /// urgent.
+    /// Removes the next request of a protocol that may decide now, according to `is_open(protocol, is_urgent)`.
     pub(in crate::member) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
         self.pop_of(self.next_protocol(is_open)?)
     }

@@ -214,7 +214,7 @@ pub enum Event {
     },
     /// A front end reports that this member should not lead (`true`), or withdraws that report (`false`).
     Unfit(bool),
-    /// This member hands the leadership over, if it has it.
+    /// Requests a leadership transfer to a given peer, without a response. Only an active leader acts on it.
     GiveWay {
         /// The successor.
         to: NodeId,
@@ -260,7 +260,7 @@ pub enum Event {
     },
     /// The result of [`Job::run`].
     JobDone(Box<JobResult>),
-    /// Hand leadership over, if this member has it.
+    /// Requests a leadership transfer to a successor that Raft chooses, if this member leads.
     Resign,
     /// Flips one bit in a row of the state, so that tests can check the detection.
     #[cfg(debug_assertions)]
@@ -292,7 +292,7 @@ pub enum Answer {
     Refused(Refused),
     /// The answer for a member that asks to join.
     Join(Box<JoinAnswer>),
-    /// This member's own request to join. `None`: it makes none, and will make none.
+    /// This member's own request to join. `None` once it has data, or without `membership.auto_join`.
     JoinRequest(Option<Box<JoinRequest>>),
 }
 
@@ -312,8 +312,8 @@ pub struct MemberEffects {
     /// Save the first entry of each term, for [`Recovered::term_starts`](raft::Recovered::term_starts). Nothing waits
     /// for it.
     pub save_term_starts: Option<Vec<LogId>>,
-    /// Write this diverged state into a file that is set aside. With `alone`, the disk has no room for it. Nothing
-    /// waits for it.
+    /// Save this diverged state in a separate file, because it may be the only copy of some writes. Here,
+    /// [`SnapshotRequest::alone`] means that the disk has no space for that file. Nothing waits for the write.
     pub keep_diverged: Option<SnapshotRequest>,
     /// Run each of these away from the core thread, and report the event that it gives.
     pub jobs: Vec<Job>,
@@ -344,7 +344,7 @@ pub struct MemberEffects {
     pub fatal: Option<String>,
     /// The member was removed from the ensemble, and must stop after the other effects.
     pub retired: Option<String>,
-    /// The member is to stop, take this number, and start again.
+    /// The ensemble has assigned this member number. Store it, and restart the member with it.
     pub numbered: Option<NodeId>,
 }
 
@@ -357,7 +357,7 @@ pub struct Peers {
     pub list: Vec<MemberAddress>,
     /// The highest number ever assigned. A member with a number up to this one that is not in `list` was removed.
     pub last_id: u64,
-    /// This member is the only one of an ensemble that begins with the data of another, and is not founded yet.
+    /// This member was restored from another ensemble's data as the only member, and has no new ensemble ID yet.
     pub is_survivor: bool,
     /// The ensemble's feature level. A peer that does not support it is refused.
     pub level: FeatureLevel,
@@ -484,7 +484,7 @@ pub enum Corruption {
         /// A description of the damage, with file and offset.
         what: String,
     },
-    /// A snapshot. It is set aside already.
+    /// A snapshot, whose file is already out of use.
     Snapshot {
         /// The file.
         file: String,

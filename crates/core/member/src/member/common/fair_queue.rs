@@ -16,7 +16,7 @@ const SCALE: u64 = 1024;
 const URGENT: u64 = 0;
 /// The largest capacity, in items, that a free slot keeps allocated.
 const KEPT_ITEMS: usize = 16;
-/// Slots that an empty queue keeps.
+/// An empty queue with more slots than this frees its memory.
 const KEPT_SLOTS: usize = 256;
 
 /// Items in flows.
@@ -25,7 +25,7 @@ const KEPT_SLOTS: usize = 256;
 /// - the items of one flow leave in the order in which they came;
 /// - a flow that was empty waits for at most one item of each other flow;
 /// - a flow that is not empty is in `slots` and in `order` exactly once, and each other slot is in `free`;
-/// - the first flow in `order` has its true rank there. Others may have an earlier one, from before they were charged.
+/// - the top of `order` has its flow's current rank. Other ranks in `order` may be too low after a `charge`.
 #[derive(Clone, Debug)]
 pub(in crate::member) struct FairQueue<K, T> {
     flows: Vec<Flow<K, T>>,

@@ -32,10 +32,10 @@ pub(in crate::member) struct Call {
 /// The result of a successful call.
 #[derive(Clone)]
 pub(in crate::member) struct Decided {
-    /// None for an expiry.
+    /// The reply, or the cursor for the request's next step. `None` for an expiry.
     pub(in crate::member) step: Option<Step>,
     pub(in crate::member) delta: Option<Bytes>,
-    /// The state lacks a deletion that the delta has.
+    /// Whether a deletion exceeded [`Call::deleted_at_once`], so that it is in the delta but not in the state.
     pub(in crate::member) is_postponed: bool,
 }
 

@@ -21,7 +21,7 @@ pub(in crate::member) type Response = (Requester, LeaderResponse);
 /// The base cost of each request, in units of [`state::Work::cost`]. A connection is charged for a decision's work only
 /// if that work exceeds the base cost.
 pub(super) const REQUEST_COST: u64 = 32;
-/// Bytes of a request that cost as much as a row.
+/// The number of request bytes that count as one unit of cost.
 const BYTES_PER_COST: u64 = 256;
 
 /// A request that waits to be decided.
@@ -35,7 +35,7 @@ pub(in crate::member) struct Request {
     pub(in crate::member) arrived: u64,
     /// When its first step began, in nanoseconds. Only traces show it.
     pub(in crate::member) began: Option<u64>,
-    /// Where its next step begins. Empty before the first.
+    /// The position at which the protocol continues a request of several steps. Empty before the first step.
     pub(in crate::member) cursor: Bytes,
     /// See [`crate::Protocol::is_urgent`].
     pub(in crate::member) is_urgent: bool,

@@ -1,7 +1,8 @@
 //! Leadership confirmation: the time at which a majority last responded to this leader.
 //!
-//! Front ends act as the leader towards brokers only for a limited time after a confirmation. So a partitioned or
-//! paused leader releases its brokers. The safety of writes does not depend on this time.
+//! Some front ends control other processes, such as Kafka brokers, while this member leads. They do so only for a
+//! limited time after a confirmation, so a partitioned or paused leader gives up control. The safety of writes does not
+//! depend on this time.
 
 use std::collections::BTreeSet;
 

@@ -32,7 +32,7 @@ pub(super) fn trim_log_memory(environment: &mut Environment, raft: &mut Raft<Bat
     }
 }
 
-/// Whether a full window of applied entries is not yet durable here, so that the leader must delay new requests.
+/// Whether [`window_bytes`] of applied entries are not yet durable here, so that the leader must delay new requests.
 ///
 /// Followers can commit without the leader's disk. If that disk is the slowest, unwritten entries would fill memory.
 #[must_use]

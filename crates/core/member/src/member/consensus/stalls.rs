@@ -65,6 +65,7 @@ impl Stalls {
         self.former = self.former.filter(|(id, _)| *id != peer);
     }
 
+    /// Keeps a stall as `longest`, if it spans [`HEARTBEATS_MISSED`] heartbeats and reaches the current allowance.
     fn note(&mut self, now: u64, stall: u64, timing: TimerSettings) {
         if stall >= timing.heartbeat.saturating_mul(HEARTBEATS_MISSED) && stall >= self.allowance(now, timing) {
             self.longest = (stall, now);

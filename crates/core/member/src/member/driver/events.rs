@@ -209,6 +209,7 @@ impl Member {
         }
     }
 
+    /// Queues a client's request for the leader, or refuses it if this member's state is too old.
     fn post(&mut self, now: Now, tag: RequestTag, stream: StreamId, request: LeaderRequest) {
         let staleness = Staleness {
             is_far_behind: self.storage.catch_up.is_far_behind(&self.machine, self.leader.is_active()),
@@ -359,6 +360,7 @@ impl Member {
         }
     }
 
+    /// Reports to Raft whether a peer is unfit to lead.
     fn judge_peer(&mut self, peer: NodeId) {
         let Member { environment, consensus, connections, storage, .. } = self;
         judge_peer(environment, consensus, connections, &storage.space, &self.progress, peer);
@@ -408,12 +410,14 @@ impl Member {
         storage.snapshot_if_shrunk(consensus, machine, self.repair.state.is_under_way());
     }
 
+    /// Handles a report of the continuous backup.
     fn archived(&mut self, now: Now, archived: Archived) {
         if let Some(check) = self.storage.backup.archived(&mut self.environment, now, archived) {
             self.backup_checked(check.obstacle);
         }
     }
 
+    /// Passes on the search for an earlier ensemble's backup. An `obstacle` is a reason that forbids the bootstrap.
     pub(super) fn backup_checked(&mut self, obstacle: Option<String>) {
         let Member { environment, consensus, machine, cluster, .. } = self;
         cluster.bootstrap.backup_checked(environment, consensus, machine, &cluster.state, obstacle);

@@ -198,7 +198,8 @@ impl Member {
         self.check_level(now);
         let Some(leading) = self.leader.active_mut() else { return };
         leading.throttle(self.consensus.is_disk_behind(&self.environment));
-        // The first requests of a new ensemble wait for its feature level. Otherwise the decision log would miss them.
+        // The first requests of a new ensemble wait for its feature level. Before that, protocols cannot record their
+        // decisions in their decision tables.
         let may_decide = self.cluster.state.ensemble_id() != 0;
         for round in 0.. {
             // Raft accepts no proposal during a leadership transfer, so the requests stay in the backlog, in order.
@@ -267,7 +268,8 @@ impl Member {
         }
     }
 
-    /// Whether the branch of a long delta is based on the state. Reclaiming history would make the branch useless.
+    /// Whether a long delta is being applied to a *branch*, a copy of the state. Reclaiming history would prevent the
+    /// merge of that branch.
     fn has_branch(&self) -> bool {
         self.leader.active().is_some_and(LeaderState::has_branch) || self.machine.has_branch()
     }
@@ -295,7 +297,7 @@ impl Member {
     /// Schedules the publication of a state that holds the same rows in less memory, so that readers drop the old one.
     fn publish_same_rows(&mut self) {
         match self.leader.active().map(LeaderState::settled) {
-            // The next commits publish the leader's working state.
+            // The leader has uncommitted changes, whose commit publishes the smaller state.
             Some(None) => {}
             settled => self.machine.publish_same_rows(settled.flatten()),
         }

@@ -33,7 +33,7 @@ impl LeaderContact {
 struct Lag {
     /// The highest commit index that a leader has announced.
     commit: Index,
-    /// A committed index that is not applied here yet, and the time at which it became the goal.
+    /// The *goal*: a committed index that this member must apply in time, and the time at which the goal was set.
     goal: Option<(Index, u64)>,
     /// The end of the log and the applied index at the last progress.
     position: (LogId, Index),
@@ -118,7 +118,7 @@ impl FollowerProgress {
         }
         if lag.goal.is_none_or(|(goal, _)| goal <= positions.applied) {
             lag.goal = (positions.applied < lag.commit).then_some((lag.commit, awake));
-            // After a late goal, the data are still stale. The member must reach the next goal in time.
+            // A member that reached its goal late is still stale. It serves again once it reaches a goal in time.
             lag.is_behind &= is_overdue && lag.goal.is_some();
         } else if has_contact {
             lag.is_behind |= is_overdue || awake - lag.moved_at >= timeout;

@@ -52,6 +52,7 @@ struct Follower {
     bulk_at: u64,
     /// The last check at which the control lane was silent.
     absent_at: u64,
+    /// The follower's last report. It is cleared while the control lane is silent.
     report: ProgressReport,
     /// The time since which the follower's wall clock differs, and the seconds by which that clock is ahead.
     skew: Option<(u64, i64)>,
@@ -82,6 +83,7 @@ impl Follower {
         Follower { moved_at: awake, control_at: awake, bulk_at: awake, ..Follower::default() }
     }
 
+    /// Updates the times from Raft's status of this follower. `last` is the end of the leader's log.
     fn observe(&mut self, peer: &PeerStatus, last: Index, awake: u64, timeout: u64) {
         if std::mem::replace(&mut self.matched, peer.matched) != peer.matched || peer.matched == last {
             self.moved_at = awake;

@@ -24,7 +24,7 @@ use crate::{Finding, FindingKind, Now, PeerMessage, ProgressReport};
 const REPORTS_PER_TIMEOUT: u64 = 3;
 /// Each election adds this time to a leaky bucket, which drains in real time.
 const ELECTION_COST: u64 = 30 * SECOND;
-/// Above this level of the bucket, the status reports frequent elections. Four within [`ELECTION_COST`] exceed it.
+/// The status reports frequent elections above this fill level, as after four elections within [`ELECTION_COST`].
 const ELECTIONS_MARK: u64 = 3 * ELECTION_COST;
 /// The capacity of the bucket.
 const ELECTIONS_MAX: u64 = ELECTIONS_MARK + 20 * SECOND;

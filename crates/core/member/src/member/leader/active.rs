@@ -29,7 +29,8 @@ use crate::member::leases::checkpoints::Checkpoints;
 use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Context, Expiry, LeaseRenewal, Limits, Now, Protocol, ProtocolId};
 
-/// A deletion of at most this many turns blocks the other protocols instead of reserving revisions.
+/// A background deletion that takes at most this many turns blocks the other protocols. A longer one reserves revisions
+/// for them: see [`super::background`].
 const SHORT_DELETION_TURNS: u64 = 8;
 
 /// The state of a leader besides its log. It lasts for at most one term.
@@ -220,11 +221,12 @@ impl LeaderState {
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
         };
+        // If the quota or a full disk may refuse the request, keep the state for a rollback.
         let is_near = source.is_some() && is_near(context, protocol.as_ref(), self.decider.working.state());
         let before = is_near.then(|| self.decider.working.state().clone());
         let revision = self.decider.working.state().revision();
         let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits);
-        // A deletion is counted before it is made, so an interrupted call has counted more than it did.
+        // A deletion is counted before it runs, so an interrupted call may report more work than it did.
         let cost = work.cost().min(call.limit);
         self.spent += cost;
         self.decider.report.of(id).cost += cost;

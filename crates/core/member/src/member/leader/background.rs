@@ -35,7 +35,8 @@ const ATTEMPTS: u32 = 3;
 const GROWTH: u64 = 16;
 /// The fewest revisions that are reserved, if any are.
 const RESERVED_MIN: u64 = 1024;
-/// The most steps of `limits.step_rows` for one decision: about a minute. An endless decision fails at this limit.
+/// The cost limit of one decision, as a multiple of `limits.step_rows`. An endless decision fails at this limit, after
+/// about a minute.
 const MOST_STEPS: u64 = 1 << 15;
 
 /// A queued background decision. Only the first one in the queue runs.
@@ -55,10 +56,12 @@ struct Background {
 }
 
 enum Stage {
+    /// No job has started for this attempt.
     Waiting,
     /// The job with this number is running.
     Deciding(u64),
     Decided(Box<JobResult>),
+    /// The members apply the job's delta to their branches.
     Applying(Box<Applying>),
 }
 
@@ -210,7 +213,8 @@ impl BackgroundQueue {
         let most = context.limits.deleted_per_turn.max(1) as u64;
         if applying.branch.as_mut().is_none_or(|branch| branch.go_on(most)) {
             let whole_at = *applying.whole_at.get_or_insert(context.awake);
-            // A slow follower delays only its own clients. The leader waits for none while all protocols are blocked.
+            // A slow follower delays only its own clients, so the wait for it is bounded. The leader skips that wait
+            // while this decision blocks all protocols.
             let others_wait = first.attempts == 0 && decider.working.state().revision() >= first.revision;
             if others_wait || context.awake - whole_at > (whole_at - applying.began).max(context.timeout) {
                 applying.followers.1.clear();

@@ -164,9 +164,9 @@ impl Decider {
         (self.pipeline.is_empty() && self.working.is_sealed()).then_some(self.working.state())
     }
 
-    /// Whether requests wait for the next commit, to share an entry then. Each entry costs every member a sync,
-    /// messages, and a copy of each tree node that it changes. Below `entries_in_flight`, no request waits. Over a long
-    /// distance, pacing ends the wait sooner.
+    /// Whether requests *gather*: they wait for the next commit, and then share an entry. Each entry costs every member
+    /// a sync, messages, and a copy of each tree node that it changes. Below `entries_in_flight`, no request waits. On
+    /// links with a high latency, [`super::pacing`] ends the wait sooner.
     pub(super) fn gathers(&self, limits: &Limits, now: Now) -> bool {
         self.pipeline.len() >= limits.entries_in_flight
             && self.working.is_sealed()

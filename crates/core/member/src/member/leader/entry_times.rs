@@ -19,6 +19,7 @@ struct Timed {
     trace: EntryTrace,
     /// The write that holds the entry.
     ticket: Option<Ticket>,
+    /// Whether the turn that proposed the entry has ended, so that `trace.proposed` is final.
     is_turn_over: bool,
 }
 

@@ -47,7 +47,8 @@ impl HistoryBound {
             let too_old = age.and_then(|age| outlived(history, age, now));
             // Watchers read changes from committed states, so compaction stops at the committed revision.
             let due = outgrown(history, bytes, limits).max(too_old).map(|due| due.min(context.committed.revision()));
-            // A large deletion frees no space while its revision is the compaction point.
+            // The history keeps the rows that were deleted at the compacted revision. On a full disk, compact one more
+            // revision to free them.
             let holds_deleted_rows =
                 context.low_space.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
             Some((table, due.max(holds_deleted_rows.then(|| state.compacted_of(table) + 1))?))

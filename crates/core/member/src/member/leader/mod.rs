@@ -189,7 +189,8 @@ impl Leader {
         self.counters.no_space += refused.no_space;
     }
 
-    /// Passes the next entry or read barrier to Raft. Returns false if there is none.
+    /// Passes the next entry or read barrier to Raft. Returns false if there is none. `may_decide` is set once the
+    /// ensemble has its ID.
     #[must_use]
     pub(super) fn propose(&mut self, consensus: &mut Consensus, now: Now, may_decide: bool) -> bool {
         let leading = self.active.as_mut().expect("only an active leader proposes");

@@ -43,8 +43,8 @@ impl Pacing {
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
     }
 
-    /// The time from which the next entry need not wait for a commit. `None`: enough entries are in flight for the
-    /// distance.
+    /// The time from which the next entry need not wait for a commit. `None` if no latency is measured yet, or if no
+    /// entry or enough entries are in flight.
     pub(super) fn next_entry_at(&self) -> Option<u64> {
         let commit = self.shortest.into_iter().flatten().min()?;
         let spacing = (commit / ENTRIES_PER_COMMIT).max(SPACING_MIN);

@@ -6,9 +6,9 @@
 //! A protocol may always grow to its *reserve*, a sixteenth of the hard limit, so the state can exceed the limit by the
 //! reserves. A protocol's own `NAME.quota_bytes` holds even within its reserve.
 //!
-//! A row's revisions and counters get wider when it is rewritten. Some are part of the value, where they look like
-//! data. So a request that adds no row may add [`HEADER_BYTES`] for each row that it puts. That ends when the state
-//! exceeds the limit by that much for all its rows.
+//! A row's revisions and counters can take more bytes when it is rewritten. Some are part of the value, where they look
+//! like data. So a request that adds no row may add [`HEADER_BYTES`] for each row that it puts. This allowance ends
+//! when the state exceeds the limit by about [`HEADER_BYTES`] for each of its rows.
 //!
 //! This allowance is at most a quarter of the limit: tiny rows would otherwise multiply the quota.
 
@@ -19,8 +19,8 @@ use super::context::DecisionContext;
 use crate::member::storage::disk_space::LowSpace;
 use crate::{Protocol, ProtocolId, bytes_used};
 
-/// New rows of one request for which [`is_near`] leaves room. A request with more may pass the quota once, by their
-/// overhead.
+/// [`is_near`] assumes that a request adds at most this many rows. A larger request may exceed the quota once, by
+/// `quota_row_bytes` for each further row.
 const ROWS_PER_REQUEST: u64 = 16 * 1024;
 
 /// The bytes that [`Protocol::cache_tables`] may always hold.
@@ -68,6 +68,7 @@ pub(super) fn admit(
     }
 }
 
+/// Checks the growth of `owner`'s data against its own quota, and then against `quota.hard_bytes`.
 fn admit_growth(
     context: &DecisionContext<'_>,
     owner: &dyn Protocol,
@@ -118,7 +119,7 @@ fn fills_only_cache(owner: &dyn Protocol, before: &State, after: &State) -> bool
         && other_rows(after) <= other_rows(before)
 }
 
-/// The number of rows that a delta puts, without those of the decision log.
+/// The number of rows that a delta puts outside the [decision tables](state::TableId::decision_table).
 fn puts(delta: Option<&Bytes>) -> u64 {
     let Some(Ok(delta)) = delta.map(|bytes| Delta::decode(bytes)) else { return 0 };
     delta.edits().filter(|edit| matches!(edit, Ok(Edit::Put { table, .. }) if !table.is_decision_table())).count()

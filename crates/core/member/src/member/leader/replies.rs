@@ -66,7 +66,9 @@ struct Barrier {
 
 #[derive(Clone, Copy)]
 pub(super) enum BarrierRequest {
+    /// A request for the read index.
     Read,
+    /// A request for a lease's remaining time.
     Lease(LeaseId),
 }
 

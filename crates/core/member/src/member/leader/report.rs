@@ -51,7 +51,7 @@ impl Tally {
     }
 }
 
-/// There are few protocols, so a list is the fastest map.
+/// The value of a protocol, which is inserted if it is missing. There are few protocols, so a list is the fastest map.
 fn entry<T: Default>(list: &mut Vec<(ProtocolId, T)>, protocol: ProtocolId) -> &mut T {
     let position = list.iter().position(|(known, _)| *known == protocol).unwrap_or_else(|| {
         list.push((protocol, T::default()));

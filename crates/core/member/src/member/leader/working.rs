@@ -45,7 +45,7 @@ impl WorkingState {
         &self.uncommitted
     }
 
-    /// The caller must push the delta of each transaction, or roll the transaction back.
+    /// The state, for a transaction. The caller must push the transaction's delta, or roll the transaction back.
     pub(super) fn state_mut(&mut self) -> &mut State {
         &mut self.state
     }

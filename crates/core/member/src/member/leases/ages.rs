@@ -28,6 +28,7 @@ const CONFIRMED_GRACE_MILLISECONDS: u64 = 10_000;
 /// The time that a new leader gives a lease, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Inheritance {
+    /// The time until the lease expires.
     pub(super) left: u64,
     /// The grace that later leaders can still give.
     pub(super) grace: u64,
@@ -67,7 +68,7 @@ impl LeaseAges {
         }
     }
 
-    /// The current value of `led`, including the time that the next observation of the leader may add for the past.
+    /// The value that `led` would have if the leader were observed now.
     fn present(&self, awake: u64, timeout: u64) -> u64 {
         self.led + self.seen.map_or(0, |(_, last)| awake.saturating_sub(last).min(timeout))
     }
@@ -127,8 +128,8 @@ impl LeaseAges {
         remaining.saturating_add(remaining.min(self.grace(lease)))
     }
 
-    /// The remaining time to log for this budget: the inverse of [`LeaseAges::logged_budget`]. An older release reads
-    /// the value as the promised time, so it is never below that time.
+    /// The remaining time to log for this budget: the inverse of [`LeaseAges::logged_budget`]. Older releases add no
+    /// grace, so the value is never below the time that the holder was promised.
     pub(super) fn checkpoint_for(&self, lease: &Lease, budget: u64) -> u64 {
         budget.saturating_sub(self.grace(lease)).max(budget.div_ceil(2))
     }

@@ -31,6 +31,7 @@ pub(in crate::member) struct Deadlines {
 /// A new leader's progress in taking over the leases, in the order of their IDs.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
+    /// The last lease that was taken over.
     after: Option<LeaseId>,
     /// The time from which the inherited leases run.
     since: u64,
@@ -73,7 +74,7 @@ impl Deadlines {
         awake.saturating_sub(self.elected) / MILLISECOND
     }
 
-    /// Restores the flag that [`Deadlines::take_due`] returned, after the lease was queued again.
+    /// Restores the [`RENEWED`] flag of a lease that [`Deadlines::take_due`] removed, and that was queued again.
     pub(in crate::member) fn restore_renewed(&mut self, lease: LeaseId, is_renewed: bool) {
         if is_renewed && let Some(deadline) = self.leases.get_mut(&lease) {
             deadline.slot_and_flag |= RENEWED;

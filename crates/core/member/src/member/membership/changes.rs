@@ -36,7 +36,7 @@ pub(in crate::member) struct Changes {
     waiting: VecDeque<(Requester, MembershipChange)>,
     /// Whether this leader has committed an entry of its own term.
     settled: bool,
-    /// The earliest time of the next attempt to propose the ensemble's number, in nanoseconds.
+    /// The earliest time of the next attempt to propose the ensemble ID, in nanoseconds.
     found_at: u64,
 }
 
@@ -88,7 +88,7 @@ impl Changes {
         }
     }
 
-    /// Whether this leader has committed in its term, the ensemble has its number, and no change is under way.
+    /// Whether this leader has committed in its term, the ensemble has its ID, and no change is under way.
     pub(super) fn may_change_members(&self, consensus: &Consensus, membership_state: &MembershipState) -> bool {
         self.settled && membership_state.ensemble_id() != 0 && !membership_state.is_changing_members(consensus)
     }
@@ -144,7 +144,8 @@ impl Changes {
         Some((pending.requester, LeaderResponse::Led { by }))
     }
 
-    /// Whether to propose the ensemble's number now. If so, the next attempt waits for one heartbeat interval.
+    /// Whether to propose the ensemble ID now. If so, the next attempt waits for one heartbeat interval. `is_ready` is
+    /// false until the leader is active, and has committed the first revision after a restore.
     #[must_use]
     pub(super) fn begin_founding(
         &mut self,
@@ -155,7 +156,7 @@ impl Changes {
         is_ready: bool,
     ) -> bool {
         let unfounded = is_ready && self.settled && membership_state.ensemble_id() == 0;
-        // A number that is in the log but not yet applied must not be replaced.
+        // An ID that is in the log but not yet applied must not be replaced.
         let is_proposed = || Members::of(consensus.raft().membership()).ensemble_id != 0;
         if !unfounded || now.nanoseconds < self.found_at || is_proposed() {
             return false;

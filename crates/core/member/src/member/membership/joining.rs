@@ -34,7 +34,7 @@ use crate::{DiaryKind, Limits, MemberAddress, MembershipChange, Now, Refused, id
 
 /// No ensemble reaches this member number. A request with a higher one could exhaust the numbers.
 const NUMBER_MAX: u64 = 1 << 48;
-/// With fewer voters, the others are no quorum without the old holder.
+/// The fewest voters among which one can be replaced. With fewer, the others have no quorum without the holder.
 const VOTERS_MIN: usize = 3;
 /// The maximum length of a stored reason, in characters.
 const REASON_MAX: usize = 1000;

@@ -11,7 +11,7 @@
 //! **The log defines the membership, and each member is one data folder.**
 //!
 //! - The configured list only starts an ensemble. Its *founders* first check that no listed member has data
-//!   ([`bootstrap`]). The first leader then logs the list with a random *ensemble number*, which distinguishes this
+//!   ([`bootstrap`]). The first leader then logs the list with a random *ensemble ID*, which distinguishes this
 //!   ensemble from others.
 //! - Operators know a member by its *ID*, and Raft by its *member number*. A new folder under an old ID gets a new
 //!   number ([`crate::numbering`], [`joining`]).
@@ -75,7 +75,7 @@ impl Cluster {
         }
     }
 
-    /// Proposes the ensemble's number, if this member is the first leader. That entry also records the founders, so
+    /// Proposes the ensemble ID, if this member is the first leader. That entry also records the founders, so
     /// later edits of the configured list have no effect.
     pub(super) fn found_ensemble(
         &mut self,

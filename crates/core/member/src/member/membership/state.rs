@@ -37,7 +37,7 @@ pub(in crate::member) struct MembershipState {
     members: Arc<Members>,
     /// Whether a change has yet to be passed to the peer transport.
     has_unreported_change: bool,
-    /// The ensemble number that this process has proposed, and the placeholder before it (see [`initial_revision`]).
+    /// The ensemble ID that this process has proposed, and the placeholder before it (see [`initial_revision`]).
     proposed_identity: Option<(u64, u64)>,
     /// The time of the next address update, in nanoseconds. `None` once the membership has matched the configuration.
     introduce_at: Option<u64>,
@@ -74,7 +74,7 @@ impl MembershipState {
         self.members.clone()
     }
 
-    /// The ensemble's number in the applied membership. 0 before the ensemble has one.
+    /// The ensemble ID in the applied membership. 0 before the ensemble has one.
     pub(in crate::member) fn ensemble_id(&self) -> u64 {
         self.members.ensemble_id
     }
@@ -127,7 +127,7 @@ impl MembershipState {
         positions.last == positions.base && self.ensemble_id() == 0 && machine.state().bytes() == 0
     }
 
-    /// Derives the number of a new ensemble from a random `draw`, and records that number as proposed.
+    /// Derives the ID of a new ensemble from a random `draw`, and records that ID as proposed.
     pub(super) fn propose_identity(&mut self, draw: u64) -> u64 {
         assert!(self.ensemble_id() == 0, "an ensemble is founded only once");
         let identity = initial_revision::number(self.roster.identity, draw);
@@ -218,8 +218,8 @@ impl MembershipState {
 
     /// Handles a peer's report that this member was removed.
     ///
-    /// A joining member has no ensemble number yet. So the peer may belong to another ensemble, such as a recovery
-    /// drill. That peer's report must not keep the member from following its leader.
+    /// A joining member has no ensemble ID yet. So the peer may belong to another ensemble, such as a copy that tests a
+    /// recovery. That peer's report must not keep the member from following its leader.
     pub(in crate::member) fn handle_removal(
         &mut self,
         environment: &mut Environment,
@@ -271,7 +271,8 @@ impl MembershipState {
         true
     }
 
-    /// Adopts Raft's newest membership, and passes any change to the peer transport.
+    /// Adopts Raft's newest membership, and passes any change to the peer transport. [`Self::peers`] explains
+    /// `set_aside_id`.
     pub(in crate::member) fn follow_membership(
         &mut self,
         environment: &mut Environment,
@@ -296,11 +297,11 @@ impl MembershipState {
     /// The peers to connect to. Only applied removals count: the newest membership may never commit, and a peer that is
     /// reported as removed stops permanently.
     ///
-    /// `set_aside_id` is the ensemble's number according to damaged log files, while the log is under repair.
+    /// `set_aside_id` is the ensemble ID according to damaged log files, while the log is under repair.
     pub(in crate::member) fn peers(&self, environment: &Environment, set_aside_id: Option<u64>) -> Peers {
         let MembershipState { roster, applied, members, proposed_identity, .. } = self;
-        // If the founding entry is lost, the next leader picks another number. The peers would then refuse this member
-        // permanently, so it withholds an uncommitted number.
+        // If the founding entry is lost, the next leader picks another ID. The peers would then refuse this member
+        // permanently, so it withholds an uncommitted ID.
         let uncommitted =
             proposed_identity.filter(|(proposed, _)| *proposed == roster.identity && members.ensemble_id == 0);
         let certain = Roster::of(applied);

@@ -10,7 +10,8 @@
 //! Until then, each member can be downgraded. A new ensemble needs no downgrade, so it begins at the highest level that
 //! all its *founders*, the initial members, support.
 //!
-//! Each rise brings all common tables into use, so that a quorum is enough for the first request of a protocol.
+//! Each rise enables all tables that all members support. So a protocol's first request needs no further rise, and
+//! succeeds while a member is down.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +47,7 @@ pub(in crate::member) struct Upgrade {
     waiting: Backlog,
     /// The tables that the waiting requests need.
     wanted: BTreeSet<TableId>,
-    /// The start of the settle time for a higher level, in nanoseconds.
+    /// The time from which `limits.upgrade_settle` counts, in nanoseconds.
     ready_since: Option<u64>,
     /// The earliest time of the next proposal, in nanoseconds. Raft may have refused the previous one.
     rise_at: u64,

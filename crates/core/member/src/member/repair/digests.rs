@@ -48,6 +48,7 @@ pub(in crate::member) struct Digests {
 #[derive(Clone, Debug)]
 struct Dispute {
     index: u64,
+    /// The start of the dispute, in nanoseconds.
     since: u64,
     own: u128,
     /// The hash that each peer has reported.

@@ -46,12 +46,13 @@ const SPANS_MAX: usize = 4096;
 pub(in crate::member) struct LogRepair {
     /// The intact entries in this member's damaged files.
     set_aside: Spans,
-    /// The ensemble's number according to the damaged files. Without it, peers that do not know this member yet would
+    /// The ensemble ID according to the damaged files. Without it, peers that do not know this member yet would
     /// refuse the connection.
     ensemble_id: Option<u64>,
     inventories: BTreeMap<NodeId, Inventory>,
     /// The entries of `set_aside` and of all inventories.
     known: Spans,
+    /// The time of the next request for the inventories, in nanoseconds.
     inventory_due: u64,
     step: Option<Step>,
     /// The time of the next snapshot request, in nanoseconds, and the peer that got the last one.
@@ -245,8 +246,8 @@ impl LogRepair {
     ) {
         match message {
             RepairMessage::WantInventory => {
-                // A snapshot has its own connection, and could overtake the term starts. So they precede the inventory,
-                // and the peer checks for a conflict before it requests the snapshot.
+                // The peer needs the first entry of each term to check a snapshot: see `consensus::conflict`. A
+                // snapshot has its own connection and could overtake that list, so the list precedes the inventory.
                 if snapshot > Index::ZERO {
                     consensus.send_term_starts(environment, connections, from);
                 }

@@ -195,8 +195,8 @@ impl StateRepair {
 
     /// Checks whether the local repair can still succeed, after a failed snapshot or a failed read.
     ///
-    /// The snapshot task that finds a memory error delivers the state from the disk before it fails. If the log
-    /// continues from no received state, only the leader can help.
+    /// A snapshot task that finds a memory error first loads the previous snapshot into `received`, and then reports
+    /// its failure. If that state is missing or older than the start of the log, only the leader can help.
     pub(in crate::member) fn check_repair_from_disk(
         &mut self,
         environment: &mut Environment,

@@ -50,7 +50,7 @@ pub(in crate::member) struct Forwarder {
     pending: Numbered<PendingRequest>,
     /// The numbers of the requests that are ready to be sent. They are sorted, so that streams keep their order.
     unsent: BTreeSet<u64>,
-    /// Requests wait here before they are `unsent`.
+    /// Flow control: requests wait here while their protocol has too many unanswered bytes, and then join `unsent`.
     window: Window,
     /// The pending requests of each stream in order, so that breaking a stream needs no scan of all requests.
     streams: NumberMap<StreamId, VecDeque<u64>>,
@@ -225,7 +225,7 @@ impl Forwarder {
 
     /// Queues a sent request again.
     ///
-    /// A decision keeps its number, and so its position in its stream: the member that declined it sends no second
+    /// A write keeps its number, and so its position in its stream: the member that declined it sends no second
     /// response. Other requests get a new number. Otherwise a late response could serve a read that has joined the
     /// barrier since.
     fn put_back(&mut self, number: u64) {
@@ -549,6 +549,7 @@ impl Forwarder {
         doubted.then(|| self.probe(false))
     }
 
+    /// Records a new probe of the former leader, and returns its request number: see [`super::in_doubt`].
     fn probe(&mut self, is_second: bool) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
@@ -583,6 +584,7 @@ impl Forwarder {
         }
     }
 
+    /// Fails all requests in doubt with an unknown outcome.
     fn give_up_doubts(&mut self) {
         for number in std::mem::take(&mut self.doubts).numbers.into_keys() {
             // The request may have failed already, with its stream.

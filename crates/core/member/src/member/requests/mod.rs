@@ -143,6 +143,7 @@ impl Requests {
             if let LeaderRequest::Decide { client, stream, .. } = &mut leader_request
                 && (!supports_background || *stream != StreamId::NONE)
             {
+                // An older leader cannot decode the client's number, and a stream already identifies its connection.
                 *client = 0;
             }
             if is_first && leader_request == LeaderRequest::FinishUpgrade {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 /// The number of holes that are tolerated even with few items.
 const HOLES: usize = 1024;
-/// Slots for which an empty map keeps its memory.
+/// The capacity, in items, that an empty map keeps allocated.
 const KEPT_SLOTS: usize = 4096;
 
 /// Invariants: the numbers rise, the first slot is no hole, and there are at most [`HOLES`] more holes than items.

@@ -11,7 +11,7 @@ use crate::message::LeaderRequest;
 /// The overhead that is charged for each request, so that the number of small requests is bounded too.
 const REQUEST_BYTES: usize = 256;
 
-/// Invariant: the requests of one stream enter the window in their order.
+/// The windows of all protocols. Invariant: the requests of one stream enter the window in their order.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     /// The size of each protocol's window, in bytes.
@@ -21,6 +21,7 @@ pub(super) struct Window {
     held: BTreeSet<u64>,
 }
 
+/// The window of one protocol.
 #[derive(Clone, Debug, Default)]
 struct Open {
     /// Bytes of the requests in the window.

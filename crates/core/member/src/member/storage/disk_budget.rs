@@ -74,10 +74,11 @@ impl Budget {
         let rest = available_bytes.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
         let for_log = usage.free_bytes.saturating_add(usage.reserve_bytes).saturating_sub(reserve);
         let is_tight = for_log < (available_bytes / 4).min(4 * segment);
-        // More snapshots would free no segment, or would write large data again and again.
+        // The shortest log between two snapshots. More frequent snapshots would free no segment, or would rewrite a
+        // large state too often.
         let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
         let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
-        // The log keeps purged segments, so no snapshot gets their space.
+        // The log keeps purged segments for reuse, so no snapshot gets their space.
         let for_snapshots = usage.free_bytes.saturating_add(usage.snapshot_bytes);
         Budget {
             history_bytes: (rest.saturating_add(ample) / HISTORY_PART).max(least_history_bytes(limits)),

@@ -35,7 +35,7 @@ const SHRUNK_BY: u64 = 8;
 /// A short member still campaigns once in this number of election timeouts, because the others may be unable to win.
 const CAMPAIGN_EVERY: u32 = 3;
 
-/// The smallest remaining reserve, for which the leader refuses requests that grow the state.
+/// A shortage for which the leader refuses growth. It describes the short member with the least reserve left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::member) struct LowSpace {
     pub(in crate::member) bytes_left: u64,

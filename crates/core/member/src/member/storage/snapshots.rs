@@ -94,8 +94,8 @@ impl SnapshotPlan {
         SnapshotPlan { newest: recovered.loaded.clone(), peak_bytes, ..SnapshotPlan::default() }
     }
 
-    /// Schedules a snapshot if a start would load far more than this state holds. The routine halving of the history
-    /// does not suffice.
+    /// Schedules a snapshot if a restart would load far more than this state holds. A routine compaction, which halves
+    /// the history, stays below the threshold.
     fn follow_size(&mut self, state: &State, limits: &Limits) {
         let data = limits.counted_bytes(state);
         let history = state.history_bytes();

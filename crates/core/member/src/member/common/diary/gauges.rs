@@ -23,8 +23,11 @@ const ROUND_TRIP_AGE_MAX: u64 = 10_000 * MILLISECOND;
 /// How long writes of the log take.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
+    /// The duration of the newest write.
     newest: Option<u64>,
+    /// The longest write of the current window, which started at `span_began`.
     worst: u64,
+    /// The longest write of the previous window.
     worst_before: u64,
     span_began: u64,
     /// The writes in flight, each with its start time.
@@ -75,6 +78,7 @@ impl Disk {
 /// How long the other members take to answer a ping, the time that it waits in both members included.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoundTrips {
+    /// The time of the next round of pings.
     due: u64,
     last_number: u64,
     /// Pings that were not answered yet.

@@ -19,6 +19,7 @@ pub(super) struct DiarySampler {
 #[derive(Clone, Copy, Debug)]
 struct Series {
     count: u64,
+    /// The time of the newest entry, in nanoseconds.
     last: u64,
 }
 

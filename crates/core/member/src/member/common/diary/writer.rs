@@ -50,6 +50,7 @@ pub(in crate::member) struct DiaryWriter {
     /// The votes of this member's last pre-vote or election.
     tally: Option<Facts>,
     leader_changes: u64,
+    /// The last known leader. Unlike `leader`, it stays set during an election.
     last_leader: Option<NodeId>,
     /// The number of recently expired leases, and the time of the first of these expiries.
     expired: (u64, u64),
@@ -385,7 +386,7 @@ fn is_sampled(kind: DiaryKind) -> bool {
         || matches!(kind, Kind::ExpiryStorm | Kind::Transfer | Kind::TransferFailed)
 }
 
-/// Kinds whose series end with a new leader.
+/// Whether this kind belongs to an election. A new leader restarts the sampling of these kinds.
 fn is_election_kind(kind: DiaryKind) -> bool {
     use DiaryKind as Kind;
     matches!(kind, Kind::Campaign | Kind::Tally | Kind::PreVoteFailed | Kind::ElectionFailed | Kind::Follower)
