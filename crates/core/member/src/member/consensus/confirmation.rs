@@ -1,6 +1,6 @@
 //! Leadership confirmation: the time at which a majority last responded to this leader.
 //!
-//! Some front ends control other processes, such as Kafka brokers, while this member leads. They do so only for a
+//! Some front ends control other processes, such as brokers, while this member leads. They do so only for a
 //! limited time after a confirmation, so a partitioned or paused leader gives up control. The safety of writes does not
 //! depend on this time.
 
