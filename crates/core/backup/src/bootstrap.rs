@@ -12,6 +12,8 @@ use crate::survivor::{History, folder_swap, read_survivor};
 /// Initialises the data folder of one member of a new ensemble with this state. Call it for every member, with the same
 /// state, `revisions_ahead` and member list. All of them become voters, even with [`Options::join`].
 ///
+/// The new ensemble begins at the state's revision plus `revisions_ahead`, where 0 counts as 1.
+///
 /// # Errors
 /// [`check_target`] refuses the folder, or it cannot be written.
 pub fn bootstrap_from(

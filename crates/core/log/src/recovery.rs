@@ -60,7 +60,7 @@ pub struct RecoveryReport {
     pub cut: Option<Cut>,
     /// Segments whose damaged header was written anew from its copy.
     pub repaired_headers: Vec<String>,
-    /// The identity file was damaged, and has been rewritten.
+    /// The identity file, which names the folder's ensemble and member, was damaged. `identity.rs` has rewritten it.
     pub identity_repaired: bool,
     /// Files of the folder that are not the log's; they were left alone.
     pub ignored: Vec<String>,

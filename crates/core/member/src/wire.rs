@@ -394,6 +394,7 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
 fn write_leader_request(writer: &mut Writer, leader_request: &LeaderRequest) {
     match leader_request {
         LeaderRequest::Decide { protocol, client, stream, request } => {
+            // Kind 1 omits the client's number. Releases before `BACKGROUND_VERSION` cannot decode kind 7.
             if *client == 0 {
                 writer.u8(1);
             } else {

@@ -61,17 +61,19 @@ pub struct ChangeLine {
     /// The state's revision after the change's transaction.
     pub revision: u64,
     /// The kind: "put", "delete", "delete of lease", "grant", "checkpoint", "revoke" or "compact". Imports also have
-    /// "place", "withdraw" and "advance". An undecodable change is "damage".
+    /// "place" (a put with the source's revisions), "withdraw" (a deletion without history) and "advance" (a jump of
+    /// the revision). An undecodable change is "damage".
     pub what: &'static str,
     /// The table by its name, or by its number if it is not known.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub table: String,
     /// The key, with bytes that are no printable ASCII escaped; the lease or the revision of other changes.
+    /// For "damage", this is the decoding error.
     pub key: String,
     /// The number of rows of a bulk deletion. They start at `key`, or at the lease's first row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rows: Option<u64>,
-    /// Bytes of the value.
+    /// Bytes of the value, or of the whole delta for "damage".
     pub value_bytes: usize,
 }
 

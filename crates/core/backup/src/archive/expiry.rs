@@ -83,7 +83,10 @@ pub(super) fn remove_expired(store: &mut dyn ObjectStore, is_expired: impl Fn(&O
 }
 
 /// Returns a predicate for expired objects, or `None` if no object can be expired. The newest snapshot that is older
-/// than `keep` stays, with all later objects.
+/// than `keep` stays, with all later objects. A `keep` of zero keeps everything.
+///
+/// Another ensemble expires as a whole, and only if all its snapshots are older than `keep`. Their revisions must also
+/// be far below those of `own`, as after a restore ([`may_descend`]).
 ///
 /// `objects` are sorted, and include all snapshots. `now_milliseconds` is the time of the last change of the ensemble
 /// `own`.

@@ -92,7 +92,7 @@ impl Upgrade {
         let Roster { level, version, .. } = Roster::of(&founded);
         let Some(common) = common.ok().filter(|common| *common != level) else { return founded };
         let raised = Roster::raised(&founded, &common, |id| Some(connections.release_of(environment, id)?.0));
-        // The founding and the rise count as one version of the roster.
+        // `version` counts the changes of the membership. The founding and this rise are one change.
         Membership { notes: Roster { version, ..Roster::of(&raised) }.encode(), ..raised }
     }
 
@@ -129,7 +129,7 @@ impl Upgrade {
         protocol: ProtocolId,
     ) -> Availability {
         let needed = environment.protocols.optional_tables(protocol);
-        // A request for optional tables must not overtake the waiting ones.
+        // Optional tables are those that older releases may lack. A request for them must not overtake waiting ones.
         if needed.is_empty() || (needed.is_subset(&membership_state.level().tables) && self.waiting.is_empty()) {
             return Availability::Now;
         }
