@@ -28,7 +28,8 @@ const CONCURRENT: usize = 16;
 const SESSION_MILLISECONDS: u64 = 600_000;
 /// A longer round counts as a failure: `rnacos` drops a copy that has no beat for about this time.
 pub(super) const ROUND_MAX: Duration = Duration::from_secs(30);
-/// The time from the start of a round to the next one. After a registration or deregistration at the members, [`SHORT_PAUSE`] is enough.
+/// The time from the start of a round to the next one. [`SHORT_PAUSE`] is enough after a registration or deregistration at the members,
+/// and after a failed round: a restarted server lists no copy until the next round.
 const PAUSE: Duration = Duration::from_millis(500);
 const SHORT_PAUSE: Duration = Duration::from_millis(100);
 /// The sweep examines one service in this time.
@@ -86,9 +87,10 @@ pub(super) async fn run(run: &Arc<Run>) {
         // The first round of a bridge writes all copies.
         let limit = if rounds.services.is_empty() { ROUND_MAX * 4 } else { ROUND_MAX };
         let outcome = within(limit, rounds.attempt(run), |slow| run.note(Side::Instances, Err(slow))).await;
+        let is_down = matches!(outcome, Err(Failure::Broken(_)));
         run.note(Side::Instances, outcome);
         tokio::time::sleep((started.elapsed() / 10).clamp(SHORT_PAUSE, PAUSE)).await;
-        while started.elapsed() < PAUSE && counts() == before {
+        while !is_down && started.elapsed() < PAUSE && counts() == before {
             tokio::time::sleep(SHORT_PAUSE).await;
         }
     }
