@@ -104,7 +104,7 @@ impl Limits {
     /// The size of all data, as `quota.hard_bytes` counts it.
     #[must_use]
     pub fn counted_bytes(&self, state: &State) -> u64 {
-        state.bytes() + self.row_overhead(state, state.specs())
+        state.bytes() + (state.rows() + state.leased_rows()) as u64 * self.quota_row_bytes
     }
 
     /// The bytes that `quota.hard_bytes` counts on top of these tables' size. Tiny rows take many times their size in

@@ -3,6 +3,7 @@
 use crate::feed::Feed;
 use crate::state::State;
 use crate::table::weight;
+use crate::tables::Size;
 
 impl State {
     /// Asserts the invariants of the whole state. Takes time in proportion to its size.
@@ -20,7 +21,7 @@ impl State {
     /// Asserts that the byte counts and the lease index match the rows.
     fn check_rows(&self) {
         let mut attached = 0;
-        for (spec, table) in self.specs().iter().zip(self.tables()) {
+        for (spec, table) in self.specs().iter().zip(self.tables().iter()) {
             let mut bytes = 0;
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
@@ -39,6 +40,10 @@ impl State {
             }
             assert_eq!(table.bytes, bytes, "the bytes of {} are miscounted", spec.name);
         }
+        let counted = || self.tables().iter().filter(|table| !table.id.is_decision_table());
+        let rows = counted().map(|table| table.rows.len()).sum();
+        let bytes = counted().map(|table| table.bytes).sum();
+        assert_eq!(self.tables().size(), Size { rows, bytes }, "the total size of the tables is miscounted");
         assert_eq!(
             self.lease_store().attached_len(),
             attached,

@@ -54,8 +54,7 @@ impl State {
 
     /// Bytes of all decision tables.
     pub fn decision_bytes(&self) -> u64 {
-        let tables = self.specs().iter().zip(self.tables());
-        tables.filter(|(spec, _)| spec.id.is_decision_table()).map(|(_, table)| table.bytes).sum()
+        self.tables().iter().filter(|table| table.id.is_decision_table()).map(|table| table.bytes).sum()
     }
 
     /// The sequence numbers and records of one queue, the newest first.

@@ -121,6 +121,12 @@ impl OldVersions {
         }
     }
 
+    /// See [`Tree::flush`].
+    pub(crate) fn flush(&self) {
+        self.stored.flush();
+        self.hidden.flush();
+    }
+
     /// Whether both histories are known to hold the same versions.
     pub(crate) fn is_unchanged(&self, other: &OldVersions) -> bool {
         self.stored.is_unchanged(&other.stored)

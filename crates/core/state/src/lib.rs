@@ -72,6 +72,7 @@ mod retention;
 mod row;
 mod state;
 mod table;
+mod tables;
 mod transaction;
 mod work;
 

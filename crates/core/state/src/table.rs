@@ -148,6 +148,7 @@ impl Catalog {
 /// The rows of one table. Clone is two pointers.
 #[derive(Clone)]
 pub(crate) struct Table {
+    pub(crate) id: TableId,
     pub(crate) rows: Tree<Row>,
     /// The superseded versions. Only tables with [`History::Kept`] have them.
     pub(crate) past: Option<OldVersions>,
@@ -162,12 +163,20 @@ pub(crate) struct Replaced {
 }
 
 impl Table {
-    pub(crate) fn new(history: History) -> Table {
-        let past = match history {
+    pub(crate) fn new(spec: &TableSpec) -> Table {
+        let past = match spec.history {
             History::Kept => Some(OldVersions::default()),
             History::EventsOnly | History::Unversioned => None,
         };
-        Table { rows: Tree::new(), past, bytes: 0 }
+        Table { id: spec.id, rows: Tree::new(), past, bytes: 0 }
+    }
+
+    /// See [`Tree::flush`].
+    pub(crate) fn flush(&self) {
+        self.rows.flush();
+        if let Some(past) = &self.past {
+            past.flush();
+        }
     }
 
     /// Puts a row at `revision`, deriving its header from the row it replaces.

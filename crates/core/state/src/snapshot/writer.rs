@@ -90,7 +90,7 @@ impl Blocks {
 
     fn begin(&mut self, block: &mut Vec<u8>) -> u8 {
         // Empty optional tables are left out, so that older releases, which lack them, can read the snapshot.
-        let tables = self.state.specs().iter().zip(self.state.tables());
+        let tables = self.state.specs().iter().zip(self.state.tables().iter());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
         let header = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);
         let revision = self.state.revision();

@@ -44,7 +44,7 @@ impl State {
     ) {
         let revision = self.revision_of(table);
         let position = self.position(table);
-        let replaced = self.tables[position].put(key, value, lease, revision);
+        let replaced = self.tables.change(position, |rows| rows.put(key, value, lease, revision));
         let key_hash = KeyHash::new(table, key);
         let mut before_lease = LeaseId::NONE;
         if let Some(before) = &replaced.before {
@@ -86,7 +86,7 @@ impl State {
     fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key) {
         let revision = self.revision_of(table);
         let position = self.position(table);
-        let Some(before) = self.tables[position].delete(&key, revision) else {
+        let Some(before) = self.tables.change(position, |rows| rows.delete(&key, revision)) else {
             return;
         };
         self.hash.subtract_row(KeyHash::new(table, &key), &before);
@@ -130,21 +130,23 @@ impl State {
         let position = self.position(table);
         self.hash.add_row(KeyHash::new(table, key), &row);
         self.leases.reattach(LeaseId::NONE, lease, table, key);
-        let rows = &mut self.tables[position];
-        rows.bytes += weight(key, &row);
-        rows.rows.insert(key, row);
+        self.tables.change(position, |rows| {
+            rows.bytes += weight(key, &row);
+            rows.rows.insert(key, row);
+        });
     }
 
     /// Removes a row during an import. The feed and the history do not record the removal.
     pub(crate) fn edit_withdraw(&mut self, table: TableId, key: &[u8]) {
         let position = self.position(table);
         let compacted = (self.history_bytes_of(table) == 0).then(|| self.compacted_of(table));
-        let rows = &mut self.tables[position];
-        if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
-            past.hide_all(compacted);
-        }
-        let Some(before) = rows.rows.remove(key) else { return };
-        rows.bytes -= weight(key, &before);
+        let removed = self.tables.change(position, |rows| {
+            if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
+                past.hide_all(compacted);
+            }
+            rows.rows.remove(key).inspect(|before| rows.bytes -= weight(key, before))
+        });
+        let Some(before) = removed else { return };
         self.hash.subtract_row(KeyHash::new(table, key), &before);
         self.leases.reattach(before.lease(), LeaseId::NONE, table, key);
     }

@@ -14,9 +14,11 @@ impl State {
         for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
             let used = feed.reclaim(budget, |revision, change| {
                 let position = catalog.position(change.table).expect("a change is of a declared table");
-                if let Some(past) = &mut tables[position].past {
-                    past.forget(change.key, change.before, change.after.is_none(), revision);
-                }
+                tables.change(position, |table| {
+                    if let Some(past) = &mut table.past {
+                        past.forget(change.key, change.before, change.after.is_none(), revision);
+                    }
+                });
             });
             budget = budget.saturating_sub(used);
             waiting += feed.reclaimable();
@@ -28,7 +30,7 @@ impl State {
     /// The running hash stays valid only if the value is the same too.
     pub(crate) fn replace_row(&mut self, table: TableId, key: &[u8], row: Row) {
         let position = self.position(table);
-        let replaced = self.tables[position].rows.insert(key, row);
+        let replaced = self.tables.change(position, |table| table.rows.insert(key, row));
         assert!(replaced.is_some(), "only a live row is replaced");
     }
 

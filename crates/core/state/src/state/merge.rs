@@ -45,7 +45,7 @@ impl State {
         self.hash.add_difference(base.hash, copy.hash);
         for &table in tables {
             let position = self.position(table);
-            self.tables[position] = copy.tables[position].clone();
+            self.tables.change(position, |own| *own = copy.tables[position].clone());
             self.leases.take_index(&copy.leases, table);
         }
         self.revision = copy.revision;

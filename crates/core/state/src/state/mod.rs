@@ -30,6 +30,7 @@ use crate::history::{self, HistoryError, RangeAt};
 use crate::lease::{Lease, LeaseId, LeaseIter, LeaseRows, Leases};
 use crate::row::Row;
 use crate::table::{Catalog, History, Table, TableId, TableSpec};
+use crate::tables::Tables;
 use crate::tree::{Range, Value};
 use crate::work;
 
@@ -40,8 +41,7 @@ pub(crate) const FIRST_REVISION: u64 = 1;
 #[derive(Clone)]
 pub struct State {
     catalog: Arc<Catalog>,
-    /// In the order of the catalog.
-    tables: Vec<Table>,
+    tables: Tables,
     leases: Leases,
     /// One for each protocol, in the order of their tables.
     feeds: Vec<Feed>,
@@ -62,7 +62,7 @@ impl State {
     /// If two tables have one number, or one a number below [`TableId::FIRST`].
     pub fn new(specs: &[TableSpec]) -> State {
         let catalog = Catalog::new(specs);
-        let tables = catalog.specs().iter().map(|spec| Table::new(spec.history)).collect();
+        let tables = Tables::new(catalog.specs());
         let protocols = catalog.specs().chunk_by(|one, other| one.id.group() == other.id.group());
         let feeds = protocols.map(|specs| Feed::new(specs[0].id)).collect();
         State {
@@ -146,7 +146,7 @@ impl State {
     /// when a new snapshot does not match the running hash.
     pub fn recompute_hash(&self) -> u128 {
         let mut hash = RunningHash::default();
-        for (spec, table) in self.catalog.specs().iter().zip(&self.tables) {
+        for (spec, table) in self.catalog.specs().iter().zip(self.tables.iter()) {
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
                 hash.add_row(KeyHash::new(spec.id, key), row);
@@ -161,8 +161,17 @@ impl State {
     /// The bytes of all live keys, rows (with headers) and leases, as the quota counts them. Decision tables do not
     /// count.
     pub fn bytes(&self) -> u64 {
-        let data = self.specs().iter().zip(&self.tables).filter(|(spec, _)| !spec.id.is_decision_table());
-        data.map(|(_, table)| table.bytes).sum::<u64>() + self.leases.bytes()
+        self.tables.size().bytes + self.leases.bytes()
+    }
+
+    /// The number of live rows, without those of the decision tables.
+    pub fn rows(&self) -> usize {
+        self.tables.size().rows
+    }
+
+    /// The number of rows that have a lease.
+    pub fn leased_rows(&self) -> usize {
+        self.leases.attached_len()
     }
 
     /// [`State::bytes`] of one table.
@@ -387,7 +396,7 @@ impl State {
     }
 
     /// All tables, in the order of [`State::specs`].
-    pub(crate) fn tables(&self) -> &[Table] {
+    pub(crate) fn tables(&self) -> &Tables {
         &self.tables
     }
 

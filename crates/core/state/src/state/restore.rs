@@ -14,11 +14,12 @@ pub(crate) struct TableLoader {
     table: TableId,
     position: usize,
     rows: Loader<Row>,
+    bytes: u64,
 }
 
 impl TableLoader {
     pub(crate) fn new(state: &State, table: TableId) -> TableLoader {
-        TableLoader { table, position: state.position(table), rows: Loader::new() }
+        TableLoader { table, position: state.position(table), rows: Loader::new(), bytes: 0 }
     }
 
     /// The table's index in the catalog.
@@ -52,7 +53,7 @@ impl State {
     /// unusable.
     pub(crate) fn restore_row(&mut self, loader: &mut TableLoader, key: &[u8], row: Row) -> Result<(), OutOfOrder> {
         self.hash.add_row(KeyHash::new(loader.table, key), &row);
-        self.tables[loader.position].bytes += weight(key, &row);
+        loader.bytes += weight(key, &row);
         let lease = row.lease();
         loader.rows.push(key, row)?;
         self.leases.reattach(LeaseId::NONE, lease, loader.table, key);
@@ -61,7 +62,10 @@ impl State {
 
     /// Makes the loader's rows readable.
     pub(crate) fn restore_table(&mut self, loader: TableLoader) {
-        self.tables[loader.position].rows = loader.rows.finish();
+        self.tables.change(loader.position, |table| {
+            table.rows = loader.rows.finish();
+            table.bytes = loader.bytes;
+        });
     }
 
     /// Adds the versions before and after a change at `revision` to the table's history, if the table keeps one.
@@ -74,12 +78,14 @@ impl State {
         after: Restored,
     ) {
         let position = self.position(table);
-        let Some(past) = &mut self.tables[position].past else { return };
-        if let Some(before) = before
-            && before.modified() < revision
-        {
-            past.restore(key, before.modified(), Restored::Version(before));
-        }
-        past.restore(key, revision, after);
+        self.tables.change(position, |table| {
+            let Some(past) = &mut table.past else { return };
+            if let Some(before) = before
+                && before.modified() < revision
+            {
+                past.restore(key, before.modified(), Restored::Version(before));
+            }
+            past.restore(key, revision, after);
+        });
     }
 }

@@ -77,11 +77,18 @@ impl<V> Default for Tree<V> {
     }
 }
 
-impl<V> Clone for Tree<V> {
-    fn clone(&self) -> Self {
+impl<V> Tree<V> {
+    /// Allows the nodes and values that this tree has replaced to be freed with the last clone that sees them.
+    pub(crate) fn flush(&self) {
         if let Some(version) = &self.version {
             version.flush();
         }
+    }
+}
+
+impl<V> Clone for Tree<V> {
+    fn clone(&self) -> Self {
+        self.flush();
         Tree { root: self.root.shallow_copy(), version: self.version.clone() }
     }
 }

@@ -84,7 +84,7 @@ fn admit_growth(
     }
     let is_rewritten = |bytes: u64, limit: u64, tables: &[TableSpec]| {
         let allowance = (HEADER_BYTES * rows_in(after, tables) as u64).min(limit / 4);
-        rows(after) <= rows(before)
+        after.rows() <= before.rows()
             && bytes <= limit + limit / 64 + allowance.max(HEADER_BYTES)
             && (grown <= HEADER_BYTES || grown <= HEADER_BYTES * puts(delta))
     };
@@ -134,16 +134,12 @@ fn used(state: &State, protocol: &dyn Protocol) -> u64 {
 /// shortage is [strict](LowSpace::is_strict), a change that `puts` rows must shrink the state.
 pub(super) fn admit_on_low_space(low_space: LowSpace, before: &State, after: &State, puts: bool) -> bool {
     let grown = after.bytes().saturating_sub(before.bytes());
-    let rewritten = grown == 0 || (grown <= HEADER_BYTES && rows(after) <= rows(before));
+    let rewritten = grown == 0 || (grown <= HEADER_BYTES && after.rows() <= before.rows());
     if low_space.is_strict() { after.bytes() < before.bytes() || !puts } else { rewritten }
 }
 
 /// The most bytes that the revisions and counters of one row take.
 const HEADER_BYTES: u64 = 32;
-
-fn rows(state: &State) -> usize {
-    rows_in(state, state.specs())
-}
 
 fn rows_in(state: &State, tables: &[TableSpec]) -> usize {
     tables.iter().filter(|table| !table.id.is_decision_table()).map(|table| state.len(table.id)).sum()
