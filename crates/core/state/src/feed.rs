@@ -141,6 +141,11 @@ impl<'a> EntryRef<'a> {
         changes
     }
 
+    /// The row before the first change of this key, among the entry's first `searched` changes.
+    pub(crate) fn replaced_row(self, table: TableId, key: &[u8], searched: usize) -> Option<&'a Row> {
+        self.first().replaced_row(table, key, searched)
+    }
+
     fn to_entry(self) -> FeedEntry {
         match self {
             EntryRef::Open(entry) => entry.clone(),
@@ -209,6 +214,8 @@ pub(crate) struct Feed {
     entries: FeedEntries,
     /// The revision that was pushed last.
     newest: Option<u64>,
+    /// The number of changes that the running transaction has made. They are not in `entries` yet.
+    pending_changes: usize,
     /// The compaction point.
     compacted: u64,
     /// The number of entries above the compaction point.
@@ -230,6 +237,7 @@ impl Feed {
             table: TableId::first_of_group(table.group()),
             entries: FeedEntries::default(),
             newest: None,
+            pending_changes: 0,
             compacted: 0,
             revisions: 0,
             weight: 0,
@@ -253,9 +261,20 @@ impl Feed {
         self.revisions
     }
 
+    /// Counts a change of the running transaction, and returns the number of its earlier changes.
+    pub(crate) fn count_change(&mut self) -> usize {
+        self.pending_changes += 1;
+        self.pending_changes - 1
+    }
+
+    pub(crate) fn has_pending_changes(&self) -> bool {
+        self.pending_changes > 0
+    }
+
     /// Adds a revision, newer than all before.
     pub(crate) fn push(&mut self, revision: u64, time_milliseconds: u64, portion: ProtocolChanges) {
         let ProtocolChanges { parts, rest: changes, weight, .. } = portion;
+        self.pending_changes = 0;
         self.weight += weight;
         // A transaction may have compacted its own revision, before that was in the feed.
         if revision > self.compacted {
@@ -342,7 +361,9 @@ impl Feed {
 
     /// Reclaims one step: passes at most `budget` changes at or below the compaction point to `forget`, and drops
     /// entries below that point. Returns the budget used, which is less than `budget` only if no work remains.
-    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, &ChangeRef<'_>)) -> usize {
+    ///
+    /// `forget` also gets the revision of each change, and its index in that revision.
+    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, usize, &ChangeRef<'_>)) -> usize {
         let compacted = self.compacted;
         let mut used = 0;
         let mut dropped = 0;
@@ -356,8 +377,8 @@ impl Feed {
             if revision > self.progress.revision {
                 let here = (entry.len() - self.progress.changes).min(budget - used);
                 let mut changes = entry.changes_from(self.progress.changes);
-                for _ in 0..here {
-                    forget(revision, &changes.next().expect("no more are taken than there are"));
+                for index in self.progress.changes..self.progress.changes + here {
+                    forget(revision, index, &changes.next().expect("no more are taken than there are"));
                 }
                 used += here;
                 self.progress.changes += here;

@@ -10,7 +10,7 @@ use std::slice;
 
 use crate::feed::{Changes, Feed};
 use crate::formats::Formats;
-use crate::history::{HistoryError, row_at};
+use crate::history::HistoryError;
 use crate::row::Row;
 use crate::state::State;
 use crate::table::TableId;
@@ -139,7 +139,7 @@ impl State {
         let rows = &self.tables()[self.position(table)];
         if rows.past.as_ref().is_some_and(|past| past.replaced_at < revision) && self.has_changes_from(table, revision)
         {
-            Ok(row_at(rows, key, revision))
+            Ok(self.history(table, revision).row_at(key, revision))
         } else {
             Err(HistoryError::Compacted { compacted: self.compacted_of(table) })
         }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::history::OldVersions;
+use crate::history::{OldVersions, is_indexed};
 use crate::lease::LeaseId;
 use crate::row::{Header, Row};
 use crate::tree::Tree;
@@ -150,7 +150,7 @@ impl Catalog {
 pub(crate) struct Table {
     pub(crate) id: TableId,
     pub(crate) rows: Tree<Row>,
-    /// The superseded versions. Only tables with [`History::Kept`] have them.
+    /// The index of superseded versions. Only tables with [`History::Kept`] have one.
     pub(crate) past: Option<OldVersions>,
     /// The size of all live keys and encoded rows.
     pub(crate) bytes: u64,
@@ -179,8 +179,16 @@ impl Table {
         }
     }
 
-    /// Puts a row at `revision`, deriving its header from the row it replaces.
-    pub(crate) fn put(&mut self, key: &[u8], value: &[&[u8]], lease: LeaseId, revision: u64) -> Replaced {
+    /// Puts a row at `revision`, deriving its header from the row it replaces. See [`is_indexed`] for
+    /// `earlier_changes`.
+    pub(crate) fn put(
+        &mut self,
+        key: &[u8],
+        value: &[&[u8]],
+        lease: LeaseId,
+        revision: u64,
+        earlier_changes: usize,
+    ) -> Replaced {
         let mut after = None;
         let before = self.rows.insert_with(key, |present| {
             let header = match present {
@@ -195,7 +203,9 @@ impl Table {
             self.bytes -= weight(key, before);
             assert!(before.modified() <= revision, "a row is from revision {}, after {revision}", before.modified());
         }
-        if let Some(past) = &mut self.past {
+        if let Some(past) = &mut self.past
+            && before.as_ref().is_none_or(|before| is_indexed(before, earlier_changes))
+        {
             past.superseded_by_put(key, before.as_ref(), revision);
         }
         Replaced { before, after }

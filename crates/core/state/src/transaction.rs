@@ -129,7 +129,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// The state with this transaction's writes in it. Its feed does not show them before the transaction is
-    /// finished.
+    /// finished. After the first write, a read at an old revision panics: it needs a clone from before that write.
     pub fn state(&self) -> &State {
         self.state
     }

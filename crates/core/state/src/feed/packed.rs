@@ -281,6 +281,19 @@ impl<'a> Unpacking<'a> {
         Some(ChangeRef { table, key, before, after, long_key })
     }
 
+    /// The row before the first change of this key, among the next `searched` changes.
+    pub(super) fn replaced_row(mut self, table: TableId, key: &[u8], searched: usize) -> Option<&'a Row> {
+        for _ in 0..searched {
+            // The change borrows this cursor, but the result must outlive it.
+            let next_row = self.rows.as_slice().first();
+            let change = self.next()?;
+            if change.table == table && change.key == key {
+                return next_row.filter(|_| change.before.is_some());
+            }
+        }
+        None
+    }
+
     /// Decodes the next change's flags and table. Unless its key is long, the key goes into `self.key`.
     fn read(&mut self) -> Result<(u8, TableId), DecodeError> {
         let rows = self.text.byte()?;

@@ -1,6 +1,7 @@
 //! Reading the feed section (the retained row changes) of a snapshot, and rebuilding the history of the tables from it.
 //!
-//! Changes come in their original order, and each adds the version that it superseded to the history. Versions that
+//! Changes come in their original order. A new row that is not live waits in the index of the history, because the
+//! change that replaces it only refers to it. That change then decides whether the row stays indexed. Versions that
 //! were superseded at or below the compaction point are left out.
 
 use super::parts::require;
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::codec::Input;
 use crate::feed::{Change, ChangeKind, Pending};
-use crate::history::Restored;
+use crate::history::{Restored, is_indexed};
 use crate::key::Key;
 use crate::state::State;
 use crate::table::TableId;
@@ -87,6 +88,7 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     let position = state.catalog().position(table).ok_or(BlockError::Table(table))?;
     let compacted = state.compacted_of(table);
     require(revision >= compacted, "its feed has a change that is compacted")?;
+    let earlier_changes = state.count_change(table);
     let tables = &state.tables()[position];
 
     let before_code = flags & !AFTER_BITS;
@@ -94,7 +96,7 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
         (BEFORE_NONE, _) => None,
         (BEFORE_HERE, Some(_)) => Some(decode_row(input.counted()?, revision)?),
         (BEFORE_EARLIER, Some(past)) => {
-            let earlier = past.at(key, revision.saturating_sub(1));
+            let earlier = past.last_through(key, revision.saturating_sub(1)).and_then(|(_, row)| row);
             Some(earlier.cloned().ok_or(BlockError::Inconsistent("a change names an earlier row that is not there"))?)
         }
         _ => {
@@ -119,13 +121,17 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     )?;
     if tables.past.is_some() {
         require(before.is_some() || after.is_some(), "a row was deleted that was not there")?;
-        let stored_before = before.clone().filter(|_| before_code == BEFORE_HERE && revision > compacted);
+        if let Some(row) = before.as_ref().filter(|row| row.modified() < revision && revision > compacted) {
+            let stays = after.is_none() || is_indexed(row, earlier_changes);
+            let version = if stays { Restored::Version(row.clone()) } else { Restored::Nothing };
+            state.restore_version(table, key, row.modified(), version);
+        }
         let stored_after = match (&after, after_code) {
             (Some(row), AFTER_HERE) => Restored::Version(row.clone()),
             (None, _) if revision > compacted => Restored::Tombstone,
             _ => Restored::Nothing,
         };
-        state.restore_versions(table, key, revision, stored_before, stored_after);
+        state.restore_version(table, key, revision, stored_after);
     }
     let kind = if after.is_some() { ChangeKind::Put } else { ChangeKind::Delete };
     Ok(Change { revision, table, kind, key: Key::from(key), before, after })

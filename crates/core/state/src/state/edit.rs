@@ -34,6 +34,15 @@ impl State {
         if self.catalog.is_versioned(table) { self.revision } else { FIRST_REVISION }
     }
 
+    /// Counts a change for its feed, and returns the number of earlier changes there in this revision.
+    pub(crate) fn count_change(&mut self, table: TableId) -> usize {
+        if !self.catalog.is_versioned(table) {
+            return 0;
+        }
+        let position = self.feed_position(table);
+        self.feeds[position].count_change()
+    }
+
     pub(crate) fn edit_put(
         &mut self,
         pending: &mut Pending,
@@ -44,7 +53,8 @@ impl State {
     ) {
         let revision = self.revision_of(table);
         let position = self.position(table);
-        let replaced = self.tables.change(position, |rows| rows.put(key, value, lease, revision));
+        let earlier_changes = self.count_change(table);
+        let replaced = self.tables.change(position, |rows| rows.put(key, value, lease, revision, earlier_changes));
         let key_hash = KeyHash::new(table, key);
         let mut before_lease = LeaseId::NONE;
         if let Some(before) = &replaced.before {
@@ -89,6 +99,7 @@ impl State {
         let Some(before) = self.tables.change(position, |rows| rows.delete(&key, revision)) else {
             return;
         };
+        self.count_change(table);
         self.hash.subtract_row(KeyHash::new(table, &key), &before);
         self.leases.reattach(before.lease(), LeaseId::NONE, table, &key);
         if !self.catalog.is_versioned(table) {

@@ -1,6 +1,7 @@
 //! Local changes that are not replicated: freeing compacted history, moving rows in memory, and injecting faults.
 
 use super::State;
+use crate::history::is_indexed;
 use crate::row::Row;
 use crate::table::TableId;
 
@@ -12,7 +13,10 @@ impl State {
         let mut waiting = 0;
         // A member calls this after every turn of its event loop, and most turns compact nothing.
         for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
-            let used = feed.reclaim(budget, |revision, change| {
+            let used = feed.reclaim(budget, |revision, index, change| {
+                if change.after.is_some() && !change.before.is_some_and(|before| is_indexed(before, index)) {
+                    return;
+                }
                 let position = catalog.position(change.table).expect("a change is of a declared table");
                 tables.change(position, |table| {
                     if let Some(past) = &mut table.past {

@@ -26,7 +26,7 @@ pub(crate) use self::restore::TableLoader;
 use crate::feed::Feed;
 use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
-use crate::history::{self, HistoryError, RangeAt};
+use crate::history::{HistoryError, RangeAt, TableHistory};
 use crate::lease::{Lease, LeaseId, LeaseIter, LeaseRows, Leases};
 use crate::row::Row;
 use crate::table::{Catalog, History, Table, TableId, TableSpec};
@@ -36,6 +36,9 @@ use crate::work;
 
 /// The revision of a new, empty state.
 pub(crate) const FIRST_REVISION: u64 = 1;
+
+/// The changes of a feed that can be read in about the time of finding one old row.
+const CHANGES_PER_OLD_ROW: usize = 8;
 
 /// All tables at one revision. A clone copies a few pointers, and never sees later writes.
 #[derive(Clone)]
@@ -230,8 +233,8 @@ impl State {
         self.table(table).rows.count(from, to)
     }
 
-    /// The number of live rows and superseded versions between two bounds. It bounds the work of a read at an old
-    /// revision.
+    /// The number of live rows and indexed old versions between two bounds. A read at an old revision visits at most
+    /// this many keys.
     pub fn count_versions(&self, table: TableId, from: Bound<&[u8]>, to: Bound<&[u8]>) -> usize {
         let table = self.table(table);
         table.rows.count(from, to) + table.past.as_ref().map_or(0, |past| past.count(from, to))
@@ -245,8 +248,7 @@ impl State {
     /// # Panics
     /// If the table keeps no history and the revision is not the current one.
     pub fn get_at(&self, table: TableId, key: &[u8], revision: u64) -> Result<Option<&Row>, HistoryError> {
-        let table = self.readable_at(table, revision)?;
-        let row = history::row_at(table, key, revision);
+        let row = self.readable_at(table, revision)?.row_at(key, revision);
         work::read(row.map_or(0, Row::bytes_read));
         Ok(row)
     }
@@ -265,16 +267,12 @@ impl State {
         key: &[u8],
         revision: u64,
     ) -> Result<Option<(u64, Option<&Row>)>, HistoryError> {
-        let rows = self.readable_at(table, revision)?;
-        let version = match rows.rows.get(key) {
-            Some(row) if row.modified() <= revision => Some((row.modified(), Some(row))),
-            _ => rows.past.as_ref().and_then(|past| past.version_at(key, revision)),
-        };
+        let version = self.readable_at(table, revision)?.version_at(key, revision);
         Ok(version.filter(|(changed, row)| row.is_some() || *changed > self.compacted_of(table)))
     }
 
-    /// The first key from `from` on that has a superseded version. Members reclaim at different times, so no decision
-    /// may depend on the result.
+    /// The first key from `from` on that has an indexed old version, as each deleted key does. Members reclaim at
+    /// different times, so no decision may depend on the result.
     pub fn first_superseded_key(&self, table: TableId, from: &[u8]) -> Option<Vec<u8>> {
         self.table(table).past.as_ref()?.first_key(from)
     }
@@ -300,12 +298,11 @@ impl State {
         to: Bound<&[u8]>,
         revision: u64,
     ) -> Result<RangeAt<'_>, HistoryError> {
-        let table = self.readable_at(table, revision)?;
-        Ok(RangeAt::new(table, from, to, revision))
+        Ok(RangeAt::new(self.readable_at(table, revision)?, from, to, revision))
     }
 
     /// How many rows lay between two bounds at `revision`. Takes time in proportion to the changes since then, or
-    /// to the rows and superseded versions between the bounds if those are fewer.
+    /// to the keys between the bounds if that is quicker.
     ///
     /// # Errors
     /// If the revision is below the compaction point or in the future.
@@ -319,10 +316,12 @@ impl State {
         to: Bound<&[u8]>,
         revision: u64,
     ) -> Result<usize, HistoryError> {
-        let rows = self.readable_at(table, revision)?;
-        let present = rows.rows.count(from, to);
-        if self.count_versions(table, from, to) < self.feed(table).count_above(revision) {
-            let mut range = RangeAt::new(rows, from, to, revision);
+        let history = self.readable_at(table, revision)?;
+        let present = history.table.rows.count(from, to);
+        if self.count_versions(table, from, to).saturating_mul(CHANGES_PER_OLD_ROW)
+            < self.feed(table).count_above(revision)
+        {
+            let mut range = RangeAt::new(history, from, to, revision);
             return Ok(std::iter::from_fn(|| range.next().map(|_| ())).count());
         }
         // Undo the effect of each later change on the count. Deletions are added first, so that the sum cannot
@@ -474,7 +473,7 @@ impl State {
         &self.tables[self.position(table)]
     }
 
-    fn readable_at(&self, id: TableId, revision: u64) -> Result<&Table, HistoryError> {
+    fn readable_at(&self, id: TableId, revision: u64) -> Result<TableHistory<'_>, HistoryError> {
         let compacted = self.compacted_of(id);
         if revision < compacted {
             return Err(HistoryError::Compacted { compacted });
@@ -485,7 +484,16 @@ impl State {
         let position = self.position(id);
         let kept = self.catalog.specs()[position].history == History::Kept;
         assert!(kept || revision == self.revision, "table {id} keeps no history, revision {revision} cannot be read");
-        Ok(&self.tables[position])
+        Ok(self.history(id, revision))
+    }
+
+    /// A table's history, for a read at `revision`.
+    pub(crate) fn history(&self, id: TableId, revision: u64) -> TableHistory<'_> {
+        let feed = self.feed(id);
+        // The rows that the running transaction has replaced are not in the feed yet.
+        let is_complete = revision >= self.revision || !feed.has_pending_changes();
+        assert!(is_complete, "a transaction reads old revisions only before its first write");
+        TableHistory { table: self.table(id), feed }
     }
 }
 

@@ -68,24 +68,13 @@ impl State {
         });
     }
 
-    /// Adds the versions before and after a change at `revision` to the table's history, if the table keeps one.
-    pub(crate) fn restore_versions(
-        &mut self,
-        table: TableId,
-        key: &[u8],
-        revision: u64,
-        before: Option<Row>,
-        after: Restored,
-    ) {
+    /// Sets a key's version at `revision` in the index of the table's history, if the table keeps one.
+    pub(crate) fn restore_version(&mut self, table: TableId, key: &[u8], revision: u64, version: Restored) {
         let position = self.position(table);
         self.tables.change(position, |table| {
-            let Some(past) = &mut table.past else { return };
-            if let Some(before) = before
-                && before.modified() < revision
-            {
-                past.restore(key, before.modified(), Restored::Version(before));
+            if let Some(past) = &mut table.past {
+                past.restore(key, revision, version);
             }
-            past.restore(key, revision, after);
         });
     }
 }

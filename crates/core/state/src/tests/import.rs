@@ -112,6 +112,9 @@ fn an_import_hides_compacted_versions() {
     let mut state = State::new(&SPECS);
     for value in [b"1", b"2", b"3"] {
         write(&mut state, |transaction| {
+            // Deleted rows are always indexed.
+            transaction.delete(KEPT, b"gone");
+            transaction.delete(KEPT, b"kept");
             transaction.put(KEPT, b"gone", value, LeaseId::NONE);
             transaction.put(KEPT, b"kept", value, LeaseId::NONE);
         });
@@ -120,7 +123,7 @@ fn an_import_hides_compacted_versions() {
         let revision = transaction.revision();
         transaction.compact(revision).expect("the revision is the newest");
         transaction.withdraw(KEPT, b"gone");
-        transaction.import_row(KEPT, b"kept", b"1", numbers(2, 2, 1, LeaseId::NONE)).expect("the row is valid");
+        transaction.import_row(KEPT, b"kept", b"1", numbers(2, 2, 8, LeaseId::NONE)).expect("the row is valid");
     });
     let imported_at = state.revision();
     write(&mut state, |transaction| transaction.put(KEPT, b"kept", b"later", LeaseId::NONE));

@@ -7,6 +7,7 @@ mod decisions;
 mod decoding;
 mod defragment;
 mod format;
+mod history;
 mod import;
 mod incremental;
 mod model;

@@ -1,39 +1,20 @@
-//! The history of one table: superseded row versions, for reads at old revisions.
+//! The index of one table's old versions. [The folder's head](super) says which versions it holds.
 //!
 //! A version is stored under its key and the revision that wrote it. A deletion is stored at once, as a
-//! tombstone (`None`). Live rows stay in the table. A read at revision `r` takes the live row if it was written at or
-//! before `r`. Otherwise it takes the newest stored version at or before `r`.
+//! tombstone (`None`). Live rows stay in the table.
 //!
 //! Stored keys sort by (key, revision). They consist of the key with each `00` written as `00 ff`, then `00 00`, then
 //! the revision in eight big-endian bytes. This preserves common prefixes, which the tree stores once.
 //!
 //! After a compaction, the compacted changes in the change feed identify the versions to remove.
 
-use std::cmp::Ordering;
 use std::ops::Bound;
 
+use super::Version;
 use crate::row::Row;
-use crate::table::Table;
-use crate::tree::{Range, Tree, Value};
+use crate::tree::{Range, Tree};
 
-/// The reason why a revision cannot be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum HistoryError {
-    /// The revision is below the compaction point.
-    #[error("the requested revision is compacted: the oldest available revision is {compacted}")]
-    Compacted {
-        /// The oldest revision that can still be read.
-        compacted: u64,
-    },
-    /// The revision is in the future.
-    #[error("the requested revision is in the future: the newest revision is {revision}")]
-    Future {
-        /// The newest revision.
-        revision: u64,
-    },
-}
-
-/// Superseded versions of one table's rows. Clone is a pointer.
+/// The indexed versions of one table's rows. Clone is a pointer.
 #[derive(Clone, Default)]
 pub(crate) struct OldVersions {
     stored: Tree<Option<Row>>,
@@ -132,16 +113,16 @@ impl OldVersions {
         self.stored.is_unchanged(&other.stored)
     }
 
-    /// The stored version that was current at `revision`. Ignores the live row.
-    pub(crate) fn at(&self, key: &[u8], revision: u64) -> Option<&Row> {
-        let first = version_key(key, 0);
-        let last = version_key(key, revision);
-        let (_, version) = self.stored.range(Bound::Included(&first), Bound::Included(&last)).next_back()?;
-        version.as_ref()
+    /// The revision of a key's oldest stored version after `revision`.
+    pub(super) fn first_after(&self, key: &[u8], revision: u64) -> Option<u64> {
+        let first = version_key(key, revision);
+        let last = version_key(key, u64::MAX);
+        let mut versions = self.stored.range(Bound::Excluded(&first), Bound::Included(&last));
+        Some(u64::from_be_bytes(*versions.next()?.0.last_chunk()?))
     }
 
-    /// Like [`OldVersions::at`], but also returns the version's revision. A deletion has no row.
-    pub(crate) fn version_at(&self, key: &[u8], revision: u64) -> Option<(u64, Option<&Row>)> {
+    /// A key's newest stored version at or before `revision`.
+    pub(crate) fn last_through(&self, key: &[u8], revision: u64) -> Option<Version<'_>> {
         let first = version_key(key, 0);
         let last = version_key(key, revision);
         let mut versions = self.stored.range(Bound::Included(&first), Bound::Included(&last));
@@ -184,99 +165,28 @@ pub(crate) enum Restored {
     Version(Row),
     /// The key was deleted.
     Tombstone,
-    /// Nothing to store: the version is live, or the deletion is compacted.
+    /// Nothing to store: the version is live or needs no index, or the deletion is compacted.
     Nothing,
 }
 
-/// The row of `key` that was current at `revision`, in a table that keeps history.
-pub(crate) fn row_at<'a>(table: &'a Table, key: &[u8], revision: u64) -> Option<&'a Row> {
-    match table.rows.get(key) {
-        Some(row) if row.modified() <= revision => Some(row),
-        _ => table.past.as_ref()?.at(key, revision),
-    }
-}
-
-/// Rows as they were at one revision, in order of their keys. A lending cursor: a key lives until the next call.
-///
-/// It walks the live rows and the stored versions side by side, and steps over a key's stored versions at once.
-pub struct RangeAt<'a> {
-    revision: u64,
-    live: Peeked<'a, Row>,
-    past: Option<OldVersionKeys<'a>>,
-    /// The buffer of the key that `next` has returned last.
-    key: Vec<u8>,
-}
-
-struct Peeked<'a, V> {
-    range: Range<'a, V>,
-    next: Option<(Vec<u8>, &'a V)>,
-}
-
 /// Walks the distinct keys that have stored versions.
-struct OldVersionKeys<'a> {
-    past: &'a OldVersions,
+pub(super) struct OldVersionKeys<'a> {
     stored: Range<'a, Option<Row>>,
-    next: Option<Vec<u8>>,
-}
-
-impl<'a> RangeAt<'a> {
-    pub(crate) fn new(table: &'a Table, from: Bound<&[u8]>, to: Bound<&[u8]>, revision: u64) -> RangeAt<'a> {
-        let mut live = Peeked { range: table.rows.range(from, to), next: None };
-        live.advance();
-        let past = table.past.as_ref().map(|past| OldVersionKeys::new(past, from, to));
-        RangeAt { revision, live, past, key: Vec::new() }
-    }
-
-    /// The next key that existed at the revision, with its row at that revision.
-    #[expect(clippy::should_implement_trait, reason = "a lending cursor cannot be an Iterator")]
-    pub fn next(&mut self) -> Option<(&[u8], &'a Row)> {
-        loop {
-            let past_key = self.past.as_ref().and_then(|past| past.next.as_deref());
-            let order = match (&self.live.next, past_key) {
-                (None, None) => return None,
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some((live, _)), Some(past)) => live.as_slice().cmp(past),
-            };
-            let mut found = None;
-            if order.is_le() {
-                let (key, row) = self.live.advance().expect("a live key was compared");
-                self.key = key;
-                found = Some(row).filter(|row| row.modified() <= self.revision);
-            }
-            if order.is_ge() {
-                let past = self.past.as_mut().expect("a stored key was compared");
-                let key = past.advance().expect("a stored key was compared");
-                found = found.or_else(|| past.past.at(&key, self.revision));
-                self.key = key;
-            }
-            if let Some(row) = found {
-                return Some((&self.key, row));
-            }
-        }
-    }
-}
-
-impl<'a, V: Value> Peeked<'a, V> {
-    /// Returns the peeked entry, and peeks at the next one.
-    fn advance(&mut self) -> Option<(Vec<u8>, &'a V)> {
-        let next = self.range.next().map(|(key, value)| (key.to_vec(), value));
-        std::mem::replace(&mut self.next, next)
-    }
+    pub(super) next: Option<Vec<u8>>,
 }
 
 impl<'a> OldVersionKeys<'a> {
-    fn new(past: &'a OldVersions, from: Bound<&[u8]>, to: Bound<&[u8]>) -> OldVersionKeys<'a> {
+    pub(super) fn new(past: &'a OldVersions, from: Bound<&[u8]>, to: Bound<&[u8]>) -> OldVersionKeys<'a> {
         let (from, to) = version_bounds(from, to);
         let from = as_slice(&from);
         let to = as_slice(&to);
         let mut stored = past.stored.range(from, to);
         let next = stored.next().map(|(stored, _)| decode_key(stored));
-        OldVersionKeys { past, stored, next }
+        OldVersionKeys { stored, next }
     }
 
     /// Returns the peeked key, and skips its versions to peek at the next key.
-    fn advance(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn advance(&mut self) -> Option<Vec<u8>> {
         let key = self.next.take()?;
         self.stored.seek(&version_key(&key, u64::MAX));
         self.next = self.stored.next().map(|(stored, _)| decode_key(stored));

@@ -1,0 +1,74 @@
+//! Reads at old revisions of keys with many versions, of which the index holds only some.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::model::{Model, assert_same};
+use super::script::{EVENTS, KEPT, Operation, SPECS, bounds, run};
+use crate::history::OldVersions;
+use crate::snapshot::Restore;
+use crate::{LeaseId, State, Work};
+
+/// Mostly puts of three keys, so that their versions pass several multiples of eight.
+fn operation() -> impl Strategy<Value = Operation> {
+    prop_oneof![
+        60 => (0..3_u8, any::<u8>()).prop_map(|(key, value)| Operation::Put(KEPT, vec![key], vec![value], 0)),
+        10 => Just(Operation::Put(EVENTS, vec![0], Vec::new(), 0)),
+        4 => (0..3_u8).prop_map(|key| Operation::Delete(KEPT, vec![key])),
+        2 => Just(Operation::Attempt(vec![Operation::Put(KEPT, vec![0], Vec::new(), 0); 4], false)),
+        1 => (0..50_u64).prop_map(Operation::Compact),
+    ]
+}
+
+proptest! {
+    #![proptest_config(super::cases(100))]
+
+    #[test]
+    fn long_histories_match_the_model_after_reclaiming_and_restoring(
+        transactions in vec(prop_oneof![3 => vec(operation(), 1), 1 => vec(operation(), 2..9)], 0..80),
+        bounds in bounds(),
+    ) {
+        let mut leader = State::new(&SPECS);
+        let mut follower = State::new(&SPECS);
+        let mut model = Model::new();
+        for (time, operations) in transactions.iter().enumerate() {
+            if let Some(delta) = run(&mut leader, &mut model, operations, 1_000 + time as u64) {
+                follower.apply(&delta).unwrap();
+            }
+            follower.reclaim(time % 4);
+        }
+        let mut restore = Restore::new(&SPECS);
+        leader.snapshot().for_each(|block| restore.push(&block).unwrap());
+        for mut state in [leader.clone(), follower, restore.finish().unwrap()] {
+            model.assert_shown_by(&state, &bounds);
+            assert_same(&leader, &state);
+            state.begin_new_history(1);
+            prop_assert_eq!(state.table(KEPT).past.as_ref().map(OldVersions::len), Some(0));
+        }
+    }
+}
+
+#[test]
+fn an_eighth_of_the_versions_is_indexed_and_each_read_is_short() {
+    let mut state = State::new(&SPECS);
+    for version in 1..=801_u64 {
+        let mut transaction = state.begin(version);
+        transaction.put(KEPT, b"key", &version.to_be_bytes(), LeaseId::NONE);
+        transaction.finish();
+    }
+    assert_eq!(state.table(KEPT).past.as_ref().map(OldVersions::len), Some(100));
+    for version in 1..=801_u64 {
+        let (row, work) = Work::of(|| state.get_at(KEPT, b"key", version + 1).unwrap().unwrap());
+        assert_eq!(row.value(), version.to_be_bytes());
+        assert!(work.rows_read <= 10, "version {version} needs {work:?}");
+    }
+}
+
+#[test]
+#[should_panic(expected = "a transaction reads old revisions only before its first write")]
+fn a_transaction_cannot_read_the_past_after_a_write() {
+    let mut state = State::new(&SPECS);
+    let mut transaction = state.begin(1);
+    transaction.put(KEPT, b"key", b"value", LeaseId::NONE);
+    let _ = transaction.state().get_at(KEPT, b"key", 1);
+}
