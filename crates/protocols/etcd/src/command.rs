@@ -224,6 +224,13 @@ fn encode_extended<S: Command>(caller: &Caller, extension: &impl Message, reques
     bytes.into()
 }
 
+/// The kind and the message of an encoded request.
+pub(crate) fn without_caller(request: &[u8]) -> Option<(u8, &[u8])> {
+    let (kind, mut body) = request.split_first()?;
+    let caller_bytes = if kind & CALLED == 0 { 0 } else { prost::decode_length_delimiter(&mut body).ok()? };
+    Some((kind & !CALLED, body.get(caller_bytes..)?))
+}
+
 fn extension<M: Message + Default>(request: &[u8]) -> Option<M> {
     let (_, head) = request.split_first().filter(|(kind, _)| *kind & CALLED != 0)?;
     M::decode_length_delimited(head).ok()

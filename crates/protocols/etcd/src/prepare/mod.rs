@@ -11,6 +11,7 @@ mod leases;
 mod records;
 pub(crate) mod reply;
 mod transaction;
+mod update;
 pub(crate) mod validation;
 
 use bytes::Bytes;
@@ -21,6 +22,7 @@ pub(crate) use cost::Cost;
 pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, outline, read, working_bytes};
 
 use self::records::Requester;
+use self::update::Update;
 use crate::auth::authorize;
 use crate::command::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
 use crate::error::Refusal;
@@ -76,6 +78,18 @@ impl Protocol for Etcd {
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, encoded: &[u8]) -> Bytes {
+        let reply = Update::parse(encoded).and_then(|update| update.decide(transaction, self));
+        reply.unwrap_or_else(|| self.decode_and_decide(context, transaction, encoded))
+    }
+
+    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
+        leases::expire(context, transaction, lease, self.max_deleted_keys);
+    }
+}
+
+impl Etcd {
+    /// The general path, for any request.
+    fn decode_and_decide(&self, context: &Context, transaction: &mut Transaction<'_>, encoded: &[u8]) -> Bytes {
         let limits = Etcd { allowed_reply_bytes: allowed_reply_bytes(encoded), ..*self };
         let (caller, request) = match Request::decode(encoded) {
             Ok(request) => request,
@@ -92,12 +106,6 @@ impl Protocol for Etcd {
         }
     }
 
-    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        leases::expire(context, transaction, lease, self.max_deleted_keys);
-    }
-}
-
-impl Etcd {
     /// What can be said against a request without looking at the state: asked again here, because the leader answers
     /// for what enters the log.
     fn check(&self, request: &Request) -> Result<(), Refusal> {

@@ -8,6 +8,7 @@ mod large;
 mod leases;
 mod records;
 mod transactions;
+mod update;
 mod work;
 
 use bytes::Bytes;
@@ -49,11 +50,11 @@ impl Ensemble {
     pub(crate) fn decide_bytes(&mut self, request: &[u8]) -> Bytes {
         let before = self.leader.hash();
         let context = Context { random: self.random, origin: NodeId(1), term: 1, expiry: None };
-        // Whether the leader deletes at once or by and by makes no difference to anybody.
+        // Whether the leader deletes at once or by and by makes no difference to anybody. Neither does the fast path.
         let mut other = self.leader.clone();
         let mut transaction = other.begin(1000);
         transaction.postpone_above(0);
-        let postponed = (self.protocol.prepare(&context, &mut transaction, request), transaction.finish());
+        let postponed = (self.protocol.decode_and_decide(&context, &mut transaction, request), transaction.finish());
 
         let mut transaction = self.leader.begin(1000);
         let reply = self.protocol.prepare(&context, &mut transaction, request);
