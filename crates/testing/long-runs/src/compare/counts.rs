@@ -31,15 +31,26 @@ const ALLOCATING: [&str; 3] = ["mi_malloc_aligned", "mi_zalloc_aligned", "mi_rea
 
 /// Counts these lines, and prints them with their numbers.
 pub(crate) async fn print(lines: &[(u64, Line)], protocol: Protocol, lasts: Duration) -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let side = Side::of("Conclave", under_callgrind(folder.path())?, protocol).await?;
-    control(&side, "--instr=on")?;
     say(&format!("{:<43} {:>12} {:>12} {:>12}", "", "instructions", "allocations", "operations"))?;
     let loads = lines.iter().filter(|(_, (_, cluster, measured))| {
         *cluster == Cluster::USUAL && !matches!(measured, Measured::Memory { .. })
     });
-    for (dump, &(number, (title, _, measured))) in (1..).zip(loads) {
+    let loads: Vec<(u64, Line)> = loads.copied().collect();
+    for group in
+        loads.chunk_by(|(_, (.., first)), (_, (.., second))| !first.has_own_cluster() && !second.has_own_cluster())
+    {
+        print_on_new_cluster(group, protocol, lasts).await?;
+    }
+    Ok(())
+}
+
+async fn print_on_new_cluster(lines: &[(u64, Line)], protocol: Protocol, lasts: Duration) -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let side = Side::of("Conclave", under_callgrind(folder.path())?, protocol).await?;
+    for (dump, &(number, (title, _, measured))) in (1..).zip(lines) {
         let mut clients = side.clients(measured).await?;
+        // Clients that create their keys are much faster before the instrumentation begins.
+        control(&side, "--instr=on")?;
         clients.run(0, lasts).await?;
         control(&side, "--zero")?;
         let operations = clients.run(1, lasts).await?.len() as f64;

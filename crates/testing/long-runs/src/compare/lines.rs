@@ -64,6 +64,8 @@ pub(crate) enum Measured {
     ZooKeeper(Load),
     /// Events for etcd's watches of one key.
     Events(Watches),
+    /// Kubernetes' guarded updates, with watches: [`super::etcd::updates`].
+    Updates,
     /// Bytes of memory for each of `keys` new keys of etcd, written with `puts` puts in a revision.
     Memory { keys: usize, puts: usize },
 }
@@ -90,13 +92,19 @@ impl Measured {
         if matches!(self, Measured::ZooKeeper(_)) { Protocol::ZooKeeper } else { Protocol::Etcd }
     }
 
+    /// Whether the line shares its cluster with no other. Memory that an earlier line has freed would hide a growth, and its keys and
+    /// history would change the cost of an update.
+    pub(crate) fn has_own_cluster(self) -> bool {
+        matches!(self, Measured::Updates | Measured::Memory { .. })
+    }
+
     /// Whether [`super::floor`] does the least work for this subject on this cluster.
     pub(crate) fn has_floor(self, cluster: Cluster) -> bool {
         cluster == Cluster::USUAL
             && match self {
                 Measured::Etcd(load) | Measured::ZooKeeper(load) => load == puts_at_leader(1),
                 Measured::Events(watches) => !watches.is_lone,
-                Measured::Memory { .. } => false,
+                Measured::Updates | Measured::Memory { .. } => false,
             }
     }
 }
@@ -141,7 +149,7 @@ pub(crate) const ZOOKEEPER_MIXED: Measured = zookeeper(64, 16, MIXED);
 /// The first lines, which take little time. A comparison with another commit ends after them, to have time for many runs.
 pub(crate) const QUICK_LINES: u64 = 21;
 
-pub(crate) const LINES: [Line; 33] = [
+pub(crate) const LINES: [Line; 34] = [
     ("put, 1 client at the leader", USUAL, LONE_PUT),
     ("put, 1 client at a follower", USUAL, etcd(1, 1, PUT)),
     ("put, 64 clients, 1 in flight", USUAL, etcd(64, 1, PUT)),
@@ -175,6 +183,7 @@ pub(crate) const LINES: [Line; 33] = [
     ("20 ms: put, 64 clients at the leader", FAR, Measured::Etcd(puts_at_leader(64))),
     ("20 ms: put, 64 x 16", FAR, etcd(64, 16, PUT)),
     ("event at a follower, put at the leader", USUAL, LONE_EVENT),
+    ("Kubernetes' updates, 30 x 32", USUAL, Measured::Updates),
 ];
 
 /// The number of the key for one request of one client. Neighbours in time are no neighbours in the order of the keys.

@@ -136,14 +136,12 @@ async fn run(
         let mut running = None;
         for (line, runs) in &mut table.rows {
             let (title, cluster, measured) = *line;
-            // Memory that an earlier line has freed would hide the growth.
-            let is_memory = matches!(measured, Measured::Memory { .. });
-            if is_memory || running != Some(cluster) {
+            if measured.has_own_cluster() || running != Some(cluster) {
                 sides.clear();
                 sides = start(old, is_alone, is_swapped, cluster, protocol).await?;
                 table.titles = sides.iter().map(|side| side.title).collect();
             }
-            running = (!is_memory).then_some(cluster);
+            running = (!measured.has_own_cluster()).then_some(cluster);
             let first = usize::from(is_swapped && !is_alone);
             runs.push(speed::measure(*line, &sides, rounds, first, runs.is_empty()).await.context(title)?);
         }

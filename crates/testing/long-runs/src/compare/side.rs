@@ -14,6 +14,7 @@ use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
 
 use super::etcd::peers::Peers;
+use super::etcd::updates::Updates;
 use super::etcd::watchers::Watchers;
 use super::floor::Floor;
 use super::lines::{Cluster, KEYS, Load, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
@@ -22,6 +23,9 @@ use super::{etcd, zookeeper};
 /// Java compiles ZooKeeper while it runs. These are the times of load before the first line, and before each line.
 const JAVA_FIRST_WARM_UP: Duration = Duration::from_secs(20);
 const JAVA_WARM_UP: Duration = Duration::from_secs(4);
+
+/// A shorter round of Kubernetes' updates would mostly fill and drain the queues.
+const UPDATES_ROUND_MIN: Duration = Duration::from_secs(2);
 
 /// Members of one server. They stop when this is dropped.
 pub(crate) struct Side {
@@ -118,6 +122,7 @@ impl Side {
             Measured::Etcd(load) => Clients::Etcd(etcd::load::Clients::connect(load, used_by(load)).await?),
             Measured::ZooKeeper(load) => Clients::ZooKeeper(zookeeper::Clients::connect(load, used_by(load))?),
             Measured::Events(watches) => Clients::Watchers(Watchers::open(&self.addresses, watches).await?),
+            Measured::Updates => Clients::Updates(Updates::open(&self.addresses).await?),
             Measured::Memory { .. } => bail!("the line of memory has no clients"),
         })
     }
@@ -147,6 +152,7 @@ pub(crate) enum Clients {
     Etcd(etcd::load::Clients),
     ZooKeeper(zookeeper::Clients),
     Watchers(Watchers),
+    Updates(Updates),
     Floor(Floor),
 }
 
@@ -157,6 +163,7 @@ impl Clients {
             Clients::Etcd(clients) => clients.run(round, lasts).await,
             Clients::ZooKeeper(clients) => clients.run(round, lasts).await,
             Clients::Watchers(watchers) => watchers.run(VALUE, lasts).await,
+            Clients::Updates(updates) => updates.run(lasts.max(UPDATES_ROUND_MIN)).await,
             Clients::Floor(floor) => floor.run(lasts).await,
         }
     }

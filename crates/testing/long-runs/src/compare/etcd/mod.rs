@@ -3,6 +3,7 @@
 mod client;
 pub(crate) mod load;
 pub(crate) mod peers;
+pub(crate) mod updates;
 pub(crate) mod watchers;
 
 /// Whether the member at this address is the leader.

@@ -1,0 +1,235 @@
+//! Updates of node leases as Kubernetes sends them: guarded transactions, and a watch with previous values on each member.
+//! Knows no server.
+//!
+//! Each lane owns its keys and remembers their revisions, so every guard must hold. No other client writes, so each watch must get
+//! exactly one event for each revision.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use conclave_e2e::WAIT_TIMEOUT;
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use conclave_e2e::etcd::wire::etcdserverpb::compare::{CompareTarget, TargetUnion};
+use conclave_e2e::etcd::wire::etcdserverpb::request_op::Request;
+use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
+use h2::SendStream;
+use prost::Message;
+use prost::bytes::Bytes;
+use test_kit::Random;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::client::{Answers, Client, framed};
+
+const TRANSACTION: &str = "/etcdserverpb.KV/Txn";
+const COMPACT: &str = "/etcdserverpb.KV/Compact";
+const WATCH: &str = "/etcdserverpb.Watch/Watch";
+
+const PREFIX: &str = "/registry/leases/kube-node-lease/";
+const PREFIX_END: &str = "/registry/leases/kube-node-lease0";
+const KEYS: usize = 100_000;
+const VALUE_BYTES: usize = 500;
+const CONNECTIONS: usize = 30;
+const IN_FLIGHT: usize = 32;
+const LANES: usize = CONNECTIONS * IN_FLIGHT;
+
+/// The revisions between two compactions, without which etcd would reach its quota. A period of time would give the slower server
+/// more compactions for each update.
+const COMPACTION_REVISIONS: i64 = 250_000;
+
+/// The writers and the watches on one cluster.
+pub(crate) struct Updates {
+    lanes: Vec<Lane>,
+    /// The revision of the last event of each watch.
+    watched: Vec<watch::Receiver<i64>>,
+    listeners: JoinSet<anyhow::Result<()>>,
+}
+
+impl Updates {
+    /// Creates the keys, and opens the watches.
+    pub(crate) async fn open(addresses: &[String]) -> anyhow::Result<Updates> {
+        let mut lanes = Vec::new();
+        for address in addresses.iter().cycle().take(CONNECTIONS) {
+            let client = Client::connect(address).await?;
+            for _ in 0..IN_FLIGHT {
+                let lane = Lane::create(client.clone(), lanes.len()).await?;
+                lanes.push(lane);
+            }
+        }
+        let mut updates = Updates { lanes, watched: Vec::new(), listeners: JoinSet::new() };
+        for address in addresses {
+            updates.watch(address).await?;
+        }
+        Ok(updates)
+    }
+
+    async fn watch(&mut self, address: &str) -> anyhow::Result<()> {
+        let revision = self.revision();
+        let create = pb::WatchCreateRequest {
+            key: PREFIX.into(),
+            range_end: PREFIX_END.into(),
+            start_revision: revision + 1,
+            prev_kv: true,
+            ..Default::default()
+        };
+        let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+        let mut client = Client::connect(address).await?;
+        let (mut asking, answers) = client.open(WATCH).await?;
+        asking.send_data(framed(&create), false)?;
+        let mut answers = answers.await?;
+        let response = pb::WatchResponse::decode(answers.next().await?.context("the watch ends")?)?;
+        ensure!(response.created && !response.canceled, "the watch is not created: {response:?}");
+        let (sender, receiver) = watch::channel(revision);
+        self.watched.push(receiver);
+        self.listeners.spawn(listen(asking, answers, sender));
+        Ok(())
+    }
+
+    /// The revision of the last write.
+    fn revision(&self) -> i64 {
+        self.lanes.iter().flat_map(|lane| &lane.keys).map(|(_, revision)| *revision).max().unwrap_or(0)
+    }
+
+    /// Updates keys for this long, waits for all events, and returns the time of each update.
+    ///
+    /// # Errors
+    /// A request or its guard fails, or an event is missing.
+    pub(crate) async fn run(&mut self, lasts: Duration) -> anyhow::Result<Vec<Duration>> {
+        let until = Instant::now() + lasts;
+        let mut running = JoinSet::new();
+        for lane in self.lanes.drain(..) {
+            running.spawn(lane.run(until, self.watched.clone()));
+        }
+        let mut took = Vec::new();
+        while let Some(done) = running.join_next().await {
+            let (lane, times) = done??;
+            self.lanes.push(lane);
+            took.extend(times);
+        }
+        let last = self.revision();
+        for watched in &mut self.watched {
+            let wait = timeout(WAIT_TIMEOUT, watched.wait_for(|revision| *revision >= last));
+            let has_ended = wait.await.with_context(|| format!("the event of revision {last} is missing"))?.is_err();
+            if has_ended {
+                self.listeners.join_next().await.context("the watch has no task")???;
+                bail!("a watch ends before revision {last}");
+            }
+        }
+        Ok(took)
+    }
+}
+
+/// A writer with one request in flight.
+struct Lane {
+    client: Client,
+    /// Each key with its `mod_revision`.
+    keys: Vec<(Vec<u8>, i64)>,
+    random: Random,
+    value: Vec<u8>,
+}
+
+impl Lane {
+    /// Creates the keys of the lane with this number. They fit into etcd's limit of 128 puts in a transaction.
+    async fn create(mut client: Client, number: usize) -> anyhow::Result<Lane> {
+        let mut random = Random::new(number as u64);
+        let value = random.bytes(VALUE_BYTES);
+        let keys = (number..KEYS).step_by(LANES).map(|node| format!("{PREFIX}node-{node:06}").into_bytes());
+        let success = keys.clone().map(|key| put(&key, &value)).collect();
+        let revision = commit(&mut client, &pb::TxnRequest { success, ..Default::default() }).await?;
+        Ok(Lane { client, keys: keys.map(|key| (key, revision)).collect(), random, value })
+    }
+
+    async fn run(
+        mut self,
+        until: Instant,
+        watched: Vec<watch::Receiver<i64>>,
+    ) -> anyhow::Result<(Lane, Vec<Duration>)> {
+        let mut took = Vec::new();
+        loop {
+            let begin = Instant::now();
+            if begin >= until {
+                return Ok((self, took));
+            }
+            let written = self.update().await?;
+            took.push(begin.elapsed());
+            if written % COMPACTION_REVISIONS == 0 {
+                // The slowest watch still needs the later revisions. A physical compaction ends within this side's round.
+                let revision = watched.iter().map(|watched| *watched.borrow()).min().unwrap_or(written);
+                self.client.call(COMPACT, &pb::CompactionRequest { revision, physical: true }).await?;
+            }
+        }
+    }
+
+    /// Gives a random key a new value, and returns its new revision.
+    async fn update(&mut self) -> anyhow::Result<i64> {
+        let place = self.random.index(self.keys.len());
+        let (key, revision) = &mut self.keys[place];
+        self.value[..size_of::<i64>()].copy_from_slice(&revision.to_le_bytes());
+        let guard = pb::Compare {
+            key: key.clone(),
+            target: CompareTarget::Mod.into(),
+            target_union: Some(TargetUnion::ModRevision(*revision)),
+            ..Default::default()
+        };
+        let get = Request::RequestRange(pb::RangeRequest { key: key.clone(), ..Default::default() });
+        let request = pb::TxnRequest {
+            compare: vec![guard],
+            success: vec![put(key, &self.value)],
+            failure: vec![pb::RequestOp { request: Some(get) }],
+        };
+        *revision = commit(&mut self.client, &request).await?;
+        Ok(*revision)
+    }
+}
+
+fn put(key: &[u8], value: &[u8]) -> pb::RequestOp {
+    let put = pb::PutRequest { key: key.to_vec(), value: value.to_vec(), ..Default::default() };
+    pb::RequestOp { request: Some(Request::RequestPut(put)) }
+}
+
+/// Sends a transaction that must succeed, and returns its revision.
+async fn commit(client: &mut Client, request: &pb::TxnRequest) -> anyhow::Result<i64> {
+    let response = pb::TxnResponse::decode(client.call(TRANSACTION, request).await?)?;
+    ensure!(response.succeeded, "a guard fails although no other client writes its key: {:?}", request.compare);
+    Ok(response.header.context("the response has no header")?.revision)
+}
+
+/// The checked fields of etcd's message. The generated type would copy two keys and two values for each event.
+#[derive(Message)]
+struct WatchResponse {
+    #[prost(bool, tag = "4")]
+    canceled: bool,
+    #[prost(message, repeated, tag = "11")]
+    events: Vec<Event>,
+}
+
+#[derive(Message)]
+struct Event {
+    #[prost(message, optional, tag = "2")]
+    current: Option<KeyValue>,
+    #[prost(message, optional, tag = "3")]
+    previous: Option<KeyValue>,
+}
+
+#[derive(Message)]
+struct KeyValue {
+    #[prost(int64, tag = "3")]
+    mod_revision: i64,
+}
+
+async fn listen(_asking: SendStream<Bytes>, mut answers: Answers, watched: watch::Sender<i64>) -> anyhow::Result<()> {
+    let mut revision = *watched.borrow();
+    while let Some(response) = answers.next().await? {
+        let response = WatchResponse::decode(response)?;
+        ensure!(!response.canceled, "the server cancels a watch after revision {revision}");
+        for event in response.events {
+            revision += 1;
+            let found = event.current.context("an event has no key")?.mod_revision;
+            ensure!(found == revision, "a watch gets revision {found} instead of {revision}");
+            ensure!(event.previous.is_some(), "the event of revision {revision} has no previous value");
+        }
+        watched.send_replace(revision);
+    }
+    Ok(())
+}
