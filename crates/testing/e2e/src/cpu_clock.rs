@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::process::processor_time;
@@ -29,6 +29,15 @@ impl CpuClock {
     /// Fails if a process is gone.
     pub fn elapsed(&self) -> anyhow::Result<Duration> {
         self.0.iter().map(|(process, start)| Reading::of(*process).map(|now| now.since(start))).sum()
+    }
+
+    /// The CPU time since the start for each process, by the names of its threads. Threads that are gone have the name `(exited)`.
+    ///
+    /// # Errors
+    /// Fails if a process is gone.
+    pub fn elapsed_by_name(&self) -> anyhow::Result<Vec<BTreeMap<String, Duration>>> {
+        let name = |file: &Path| fs::read_to_string(file.with_file_name("comm")).ok();
+        self.0.iter().map(|(process, start)| Reading::of(*process).map(|now| now.by_name(start, name))).collect()
     }
 }
 
@@ -59,6 +68,18 @@ impl Reading {
         let ticks = self.ticks.saturating_sub(start.ticks);
         if ticks > exact + TICK_ERROR { ticks } else { exact }
     }
+
+    fn by_name(&self, start: &Reading, name: impl Fn(&Path) -> Option<String>) -> BTreeMap<String, Duration> {
+        let mut times = BTreeMap::<String, Duration>::new();
+        for (thread, now) in &self.threads {
+            let Some(name) = name(thread) else { continue };
+            let nanoseconds = now.saturating_sub(start.threads.get(thread).copied().unwrap_or(0));
+            *times.entry(name.trim_end().to_owned()).or_default() += Duration::from_nanos(nanoseconds);
+        }
+        let exited = self.since(start).saturating_sub(times.values().sum());
+        times.insert("(exited)".to_owned(), exited);
+        times
+    }
 }
 
 #[cfg(test)]
@@ -74,6 +95,15 @@ mod tests {
     fn new_threads_count_and_exited_threads_subtract_nothing() {
         let start = reading(&[("stays", 100), ("exits", 9000)], 0);
         assert_eq!(reading(&[("stays", 130), ("new", 5)], 10).since(&start), Duration::from_nanos(35));
+    }
+
+    #[test]
+    fn threads_of_one_name_add_up_and_exited_threads_get_the_rest() {
+        let start = reading(&[("1/core", 1_000_000)], 0);
+        let now = reading(&[("1/core", 3_000_000), ("2/core", 5_000_000), ("3/etcd", 1_000_000)], 100);
+        let times = now.by_name(&start, |thread| Some(format!("{}\n", thread.file_name()?.to_str()?)));
+        let times: Vec<_> = times.iter().map(|(name, time)| (name.as_str(), time.as_millis())).collect();
+        assert_eq!(times, [("(exited)", 92), ("core", 7), ("etcd", 1)]);
     }
 
     #[test]

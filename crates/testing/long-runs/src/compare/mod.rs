@@ -9,6 +9,7 @@
 //! | [`distance`] | the round trip through a relay |
 //! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
 //! | [`report`] | medians and ratios, as Markdown |
+//! | [`threads`] | CPU time of each kind of thread, as Markdown |
 //! | [`counts`] | instructions and allocations per operation |
 //! | [`kernel`] | context switches and system calls |
 //! | [`events`] | the pace of watched puts, and the delay of their events |
@@ -24,6 +25,7 @@ pub(crate) mod lines;
 mod report;
 mod side;
 mod speed;
+mod threads;
 pub(crate) mod zookeeper;
 
 use std::collections::BTreeSet;
@@ -57,6 +59,11 @@ impl Table {
         say(&format!("\n{}", report::head(&self.titles, is_judged)))?;
         for (line, runs) in self.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
             say(&report::row(*line, runs, is_judged))?;
+        }
+        for ((.., measured), runs) in &self.rows {
+            if matches!(measured, Measured::Updates) && !runs.is_empty() {
+                say(&format!("\n{}", threads::table(&self.titles, runs, is_judged && self.titles.len() > 1)))?;
+            }
         }
         report::costs(&self.titles, &self.rows).map_or(Ok(()), |costs| say(&format!("\n{costs}")))
     }

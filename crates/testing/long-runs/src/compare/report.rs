@@ -11,7 +11,7 @@ use super::speed::{Figures, Run, Series};
 const TOLERATED: f64 = 0.95;
 
 /// One figure of a round.
-type Figure = fn(&Figures) -> f64;
+pub(crate) type Figure = fn(&Figures) -> f64;
 
 /// The head of the table for these sides. `is_judged` adds the column that compares a ratio with [`TOLERATED`].
 pub(crate) fn head(titles: &[&str], is_judged: bool) -> String {
@@ -109,7 +109,7 @@ fn cost_cells(runs: &[&Series]) -> String {
 
 /// Compares adjacent rounds. The rounds of a cluster share its placement in memory and on disk, so each run gives only one sample.
 /// A single run gives all its pairs.
-fn ratio(runs: &[[&Series; 2]], figure: Figure) -> Ratio {
+pub(crate) fn ratio(runs: &[[&Series; 2]], figure: Figure) -> Ratio {
     let pairs = |[first, second]: &[&Series; 2]| -> Vec<f64> {
         first.rounds.iter().zip(&second.rounds).map(|(first, second)| figure(first) / figure(second)).collect()
     };

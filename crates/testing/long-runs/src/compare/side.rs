@@ -32,6 +32,7 @@ pub(crate) struct Side {
     pub(crate) title: &'static str,
     /// The leader's is the last one.
     pub(crate) addresses: Vec<String>,
+    /// These have the order of the addresses.
     pub(crate) processes: Vec<u32>,
     /// The shortest time of load before the first round of a line.
     pub(crate) warm_up: Duration,
@@ -96,14 +97,21 @@ impl Side {
             Protocol::Etcd => fill(&self.addresses[0], Fill { keys: KEYS, value: VALUE }).await?,
             Protocol::ZooKeeper => zookeeper::fill(&self.addresses[0], KEYS).await?,
         }
+        let leader = self.leader(protocol).await?;
+        self.addresses.rotate_left(leader + 1);
+        self.processes.rotate_left(leader + 1);
+        Ok(self)
+    }
+
+    /// The place of the member that leads now.
+    pub(crate) async fn leader(&self, protocol: Protocol) -> anyhow::Result<usize> {
         for place in 0..self.addresses.len() {
             let leads = match protocol {
                 Protocol::Etcd => etcd::leads(&self.addresses[place]).await?,
                 Protocol::ZooKeeper => zookeeper::leads(&self.addresses[place]).await?,
             };
             if leads {
-                self.addresses.rotate_left(place + 1);
-                return Ok(self);
+                return Ok(place);
             }
         }
         bail!("no member of {} is the leader", self.title)

@@ -1,6 +1,7 @@
 //! Measures one line in short rounds that alternate between the sides in the order ABBA, so that a drift of the machine hits both alike.
 //! The round of the floor comes before, between and after theirs in turn.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -30,7 +31,7 @@ pub(crate) struct Rounds {
 }
 
 /// The result of one round. The line of memory has only `bytes`, and the other lines lack them.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(crate) struct Figures {
     pub(crate) operations: f64,
     /// The context switches of all members for one operation.
@@ -42,6 +43,8 @@ pub(crate) struct Figures {
     /// The terms that began since the line's last round. Only lines of etcd's protocol count them.
     pub(crate) elections: u64,
     pub(crate) bytes: f64,
+    /// The CPU time of each member in the whole round, by the names of its threads. For Kubernetes' updates, the leader is the first.
+    pub(crate) threads: Vec<BTreeMap<String, Duration>>,
 }
 
 /// The results of one line on one cluster.
@@ -117,6 +120,9 @@ pub(crate) async fn measure(
             if let Some(side) = sides.get(place) {
                 let before = std::mem::replace(&mut terms[place], term(side).await?);
                 figures.elections = terms[place].saturating_sub(before);
+                if matches!(measured, Measured::Updates) {
+                    figures.threads.swap(0, side.leader(Protocol::Etcd).await?);
+                }
             }
             loaded[place].series.rounds.push(figures);
         }
@@ -143,6 +149,7 @@ impl Loaded {
         let wall = begin.elapsed();
         let spent = elapsed_when_idle(&clock).await?;
         let switches = Switches::of(&self.processes)?.since(&before);
+        let threads = clock.elapsed_by_name()?;
         let took: Latencies = took.into_iter().collect();
         ensure!(took.count() > 0, "{} completed no operation in {lasts:?}: raise --milliseconds", self.title);
         let operations = took.count() as f64;
@@ -154,6 +161,7 @@ impl Loaded {
             per_cpu_second: operations / spent.as_secs_f64(),
             median_milliseconds,
             p99_milliseconds,
+            threads,
             ..Figures::default()
         })
     }
