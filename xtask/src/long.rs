@@ -98,14 +98,16 @@ pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -
     Ok(ExitCode::SUCCESS)
 }
 
-/// `cargo xtask compare`: members beside the real servers, or beside members of another commit.
+/// `cargo xtask compare`: members beside the real servers, beside members of another commit, or beside both.
 pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     anyhow::ensure!(
         commit.is_none() || std::env::var(PROFILE).ok().is_none_or(|profile| profile == "release"),
         "--commit compares two release builds: unset {PROFILE}"
     );
     let Some(commit) = commit else { return trial(root, "compare", arguments) };
-    run(root, built(root, "compare")?.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?).args(arguments))
+    let needs_peers = arguments.iter().any(|argument| argument == "--original");
+    let mut run_it = if needs_peers { with_peers(root, "compare")? } else { built(root, "compare")? };
+    run(root, run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?).args(arguments))
 }
 
 /// Builds the server of a commit below `target/commits`, and returns its path.

@@ -1,5 +1,5 @@
 //! `cargo xtask compare`: a cluster of Conclave and one of real servers, loaded in turns on this machine. If `CONCLAVE_OLD_BINARY`
-//! names another build of Conclave, its members take the place of the real servers.
+//! names another build of Conclave, its members take the place of the real servers. With `--original 1`, all three run.
 //!
 //! | module | job |
 //! |---|---|
@@ -47,6 +47,18 @@ const COUNTED: Duration = Duration::from_secs(2);
 /// for one election timeout, so longer ones would leave time for fewer runs.
 const LONG_ELECTIONS: [&str; 2] = ["timing.election_min=2s", "timing.election_max=3s"];
 
+/// The default number and length of the rounds beside real servers. Two or three sides begin equally often.
+const REAL_ROUNDS: u64 = 6;
+const REAL_MILLISECONDS: u64 = 1000;
+
+/// The program of one side.
+#[derive(Clone, Copy)]
+enum Server<'a> {
+    Conclave,
+    OtherCommit(&'a Path),
+    Original,
+}
+
 /// The lines of one protocol, and their results so far.
 struct Table {
     protocol: Protocol,
@@ -74,17 +86,30 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     let old = std::env::var_os("CONCLAVE_OLD_BINARY").map(PathBuf::from);
     // Two commits differ little, so they need many samples. Real servers need long rounds, and Java a cluster that lives long.
     let (runs, rounds, milliseconds, last) =
-        if old.is_some() { (30, 4, 200, QUICK_LINES) } else { (1, 6, 1000, LINES.len() as u64) };
-    let [runs, seconds, rounds, milliseconds, first, last, alone, counts] = numbers([
-        ("--runs", runs),
-        ("--seconds", 460),
-        ("--rounds", rounds),
-        ("--milliseconds", milliseconds),
-        ("--first-line", 1),
-        ("--last-line", last),
-        ("--alone", 0),
-        ("--counts", 0),
-    ])?;
+        if old.is_some() { (30, 4, 200, QUICK_LINES) } else { (1, REAL_ROUNDS, REAL_MILLISECONDS, LINES.len() as u64) };
+    let options = |rounds: u64, milliseconds: u64| {
+        numbers([
+            ("--runs", runs),
+            ("--seconds", 460),
+            ("--rounds", rounds),
+            ("--milliseconds", milliseconds),
+            ("--first-line", 1),
+            ("--last-line", last),
+            ("--alone", 0),
+            ("--counts", 0),
+            ("--original", 0),
+        ])
+    };
+    let given @ [.., original] = options(rounds, milliseconds)?;
+    let [runs, seconds, rounds, milliseconds, first, last, alone, counts, _] =
+        if original == 0 { given } else { options(REAL_ROUNDS, REAL_MILLISECONDS)? };
+    ensure!(alone == 0 || original == 0, "--alone and --original exclude each other: remove one");
+    let mut servers = vec![Server::Conclave];
+    if alone == 0 {
+        servers.extend(old.as_deref().map(Server::OtherCommit));
+        servers.extend((old.is_none() || original != 0).then_some(Server::Original));
+    }
+    let settings: &[&str] = if old.is_some() { &LONG_ELECTIONS } else { &[] };
     ensure!(runs > 0 && rounds > 0, "--runs and --rounds must be at least 1");
     let most = LINES.len() as u64;
     ensure!(first <= last.min(most), "no row is between --first-line {first} and --last-line {last}: use 1 to {most}");
@@ -115,7 +140,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     let mut outcome = Ok(());
     for number in 1..=runs {
         let run_begin = Instant::now();
-        outcome = run(&mut tables, old.as_deref(), alone != 0, rounds, number.is_multiple_of(2)).await;
+        outcome = run(&mut tables, &servers, settings, rounds, usize::try_from(number - 1)? % servers.len()).await;
         longest = longest.max(run_begin.elapsed());
         say(&format!("run {number} ended after {} s", begin.elapsed().as_secs()))?;
         if outcome.is_err() || begin.elapsed() + longest > Duration::from_secs(seconds) {
@@ -129,13 +154,13 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     outcome
 }
 
-/// Measures each line once, on new clusters. With `is_swapped`, the other side starts first and has the first round.
+/// Measures each line once, on new clusters. The side at the place `first` starts first and has the first round.
 async fn run(
     tables: &mut [Table],
-    old: Option<&Path>,
-    is_alone: bool,
+    servers: &[Server<'_>],
+    settings: &[&str],
     rounds: Rounds,
-    is_swapped: bool,
+    first: usize,
 ) -> anyhow::Result<()> {
     for table in tables {
         let protocol = table.protocol;
@@ -145,40 +170,32 @@ async fn run(
             let (title, cluster, measured) = *line;
             if measured.has_own_cluster() || running != Some(cluster) {
                 sides.clear();
-                sides = start(old, is_alone, is_swapped, cluster, protocol).await?;
+                sides = start(servers, settings, first, cluster, protocol).await?;
                 table.titles = sides.iter().map(|side| side.title).collect();
             }
             running = (!measured.has_own_cluster()).then_some(cluster);
-            let first = usize::from(is_swapped && !is_alone);
             runs.push(speed::measure(*line, &sides, rounds, first, runs.is_empty()).await.context(title)?);
         }
     }
     Ok(())
 }
 
-/// Conclave's side, and the other one unless it `is_alone`.
+/// A side for each server, in their order. The one at the place `first` starts first.
 async fn start(
-    old: Option<&Path>,
-    is_alone: bool,
-    is_swapped: bool,
+    servers: &[Server<'_>],
+    settings: &[&str],
+    first: usize,
     cluster: Cluster,
     protocol: Protocol,
 ) -> anyhow::Result<Vec<Side>> {
-    let program = binary();
-    let settings: &[&str] = if old.is_some() { &LONG_ELECTIONS } else { &[] };
-    let own = Side::conclave("Conclave", &program, settings, cluster, protocol);
-    let other = async {
-        match old {
-            Some(old) => Side::conclave("the other commit", old, settings, cluster, protocol).await,
-            None => Side::real(cluster, protocol).await,
-        }
-    };
-    Ok(if is_alone {
-        vec![own.await?]
-    } else if is_swapped {
-        let other = other.await?;
-        vec![own.await?, other]
-    } else {
-        vec![own.await?, other.await?]
-    })
+    let mut sides = Vec::new();
+    for server in servers[first..].iter().chain(&servers[..first]) {
+        sides.push(match *server {
+            Server::Conclave => Side::conclave("Conclave", &binary(), settings, cluster, protocol).await?,
+            Server::OtherCommit(old) => Side::conclave("the other commit", old, settings, cluster, protocol).await?,
+            Server::Original => Side::real(cluster, protocol).await?,
+        });
+    }
+    sides.rotate_right(first);
+    Ok(sides)
 }

@@ -13,16 +13,17 @@ const TOLERATED: f64 = 0.95;
 /// One figure of a round.
 pub(crate) type Figure = fn(&Figures) -> f64;
 
-/// The head of the table for these sides. `is_judged` adds the column that compares a ratio with [`TOLERATED`].
+/// The head of the table for these sides. `is_judged` adds the column that compares the ratio to the second side with [`TOLERATED`].
 pub(crate) fn head(titles: &[&str], is_judged: bool) -> String {
     let mut cells = vec!["load".to_owned()];
     for title in titles {
         cells.push(format!("{title}: per second"));
         cells.extend(["per CPU second", "median", "p99"].map(str::to_owned));
     }
-    if titles.len() > 1 {
-        cells.extend(["ratio per second", "ratio per CPU second", "ratio of medians"].map(str::to_owned));
-        cells.extend(is_judged.then(|| "over 5 % worse".to_owned()));
+    for (other, title) in titles.iter().enumerate().skip(1) {
+        let suffix = if titles.len() > 2 { format!(", to {title}") } else { String::new() };
+        cells.extend(["per second", "per CPU second", "of medians"].map(|figure| format!("ratio {figure}{suffix}")));
+        cells.extend((is_judged && other == 1).then(|| "over 5 % worse".to_owned()));
     }
     format!("| {} |\n|{}", cells.join(" | "), "---|".repeat(cells.len()))
 }
@@ -47,8 +48,8 @@ pub(crate) fn row((title, _, measured): Line, runs: &[Run], is_judged: bool) -> 
             ]
         });
     }
-    if sides > 1 {
-        let pairs: Vec<_> = runs.iter().map(|run| [&run.sides[0], &run.sides[1]]).collect();
+    for other in 1..sides {
+        let pairs: Vec<_> = runs.iter().map(|run| [&run.sides[0], &run.sides[other]]).collect();
         let judged = if is_memory {
             let memory = ratio(&pairs, |round| round.bytes.max(1.0).recip());
             cells.extend([memory.to_string(), String::new(), String::new()]);
@@ -59,7 +60,7 @@ pub(crate) fn row((title, _, measured): Line, runs: &[Run], is_judged: bool) -> 
             cells.extend([ratio(&pairs, |round| round.per_second), cpu, latency].map(|ratio| ratio.to_string()));
             if matches!(measured, Measured::Events(watches) if watches.is_lone) { latency } else { cpu }
         };
-        cells.extend(is_judged.then(|| verdict(judged).to_owned()));
+        cells.extend((is_judged && other == 1).then(|| verdict(judged).to_owned()));
     }
     format!("| {} |", cells.join(" | "))
 }

@@ -1,5 +1,5 @@
 //! Measures one line in short rounds that alternate between the sides in the order ABBA, so that a drift of the machine hits both alike.
-//! The round of the floor comes before, between and after theirs in turn.
+//! Three sides have the order ABC, BCA, CAB. The round of the floor comes before, between and after theirs in turn.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
