@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::WAIT_TIMEOUT;
 
@@ -123,6 +124,22 @@ impl Client {
             write!(bytes, "${}\r\n{word}\r\n", word.len())?;
         }
         Ok(self.0.get_mut().write_all(&bytes)?)
+    }
+
+    /// Waits until one of the connections has input, and returns the indexes of all that have.
+    ///
+    /// # Errors
+    /// Fails after [`WAIT_TIMEOUT`].
+    pub fn readable(clients: &[Client]) -> anyhow::Result<Vec<usize>> {
+        let buffered: Vec<usize> = (0..clients.len()).filter(|index| !clients[*index].0.buffer().is_empty()).collect();
+        if !buffered.is_empty() {
+            return Ok(buffered);
+        }
+        let mut waits: Vec<_> = clients.iter().map(|client| PollFd::new(client.0.get_ref(), PollFlags::IN)).collect();
+        let timeout = Timespec { tv_sec: i64::try_from(WAIT_TIMEOUT.as_secs())?, tv_nsec: 0 };
+        let ready = rustix::io::retry_on_intr(|| poll(&mut waits, Some(&timeout)))?;
+        ensure!(ready > 0, "no server replies within {WAIT_TIMEOUT:?}");
+        Ok((0..waits.len()).filter(|index| !waits[*index].revents().is_empty()).collect())
     }
 
     /// Reads the next reply or message.

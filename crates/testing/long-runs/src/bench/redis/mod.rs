@@ -1,4 +1,4 @@
-//! Compares three members with three real Sentinels in failovers, and with one Redis server in locks. Measures the members with many sets.
+//! Compares three members with three real Sentinels in failovers, and with Redis and Redlock in locks. Measures the members with many sets.
 //! Prints Markdown, and fails if the members miss a target.
 
 mod failovers;
