@@ -2,7 +2,7 @@
 //!
 //! **Invariant.** Each key has one row in its order of `SCAN`. A key has a deadline exactly if it has a lease, and no other key has that lease.
 
-use state::{LeaseId, Row, State, Transaction, Work};
+use state::{LeaseId, Row, Savepoint, State, Transaction, Work};
 
 use super::limits::PACKED_ELEMENTS;
 use super::load_rules::FENCING_TOKENS;
@@ -116,11 +116,39 @@ pub(super) struct Writer<'a, 'state> {
     /// The part of the work so far that `redis.max_work` does not limit. The leader counts it like any other.
     pub(super) exempt_work: u64,
     random: u64,
+    /// The state before the first write, if the request may need a rollback.
+    savepoint: Option<Savepoint>,
 }
 
 impl<'a, 'state> Writer<'a, 'state> {
     pub(super) fn new(transaction: &'a mut Transaction<'state>, limits: &'a Limits, random: u64) -> Self {
-        Writer { transaction, limits, database: Database::FIRST, began: Work::so_far(), exempt_work: 0, random }
+        Writer {
+            transaction,
+            limits,
+            database: Database::FIRST,
+            began: Work::so_far(),
+            exempt_work: 0,
+            random,
+            savepoint: None,
+        }
+    }
+
+    /// Makes a rollback possible. A request calls this before its first write, unless it checks no limit after that write.
+    pub(super) fn save(&mut self) {
+        if !self.is_saved() {
+            self.savepoint = Some(self.transaction.savepoint());
+        }
+    }
+
+    pub(super) fn is_saved(&self) -> bool {
+        self.savepoint.is_some()
+    }
+
+    /// Undoes all writes since the first call of [`Writer::save`].
+    pub(super) fn roll_back(&mut self) {
+        if let Some(savepoint) = &self.savepoint {
+            self.transaction.rollback(savepoint);
+        }
     }
 
     /// Sees the writes so far.
@@ -140,6 +168,7 @@ impl<'a, 'state> Writer<'a, 'state> {
     }
 
     /// Replaces the row `before`. An empty hash, list or sorted set deletes the key.
+    /// A string passes all limits before the first write, so `SET` needs no savepoint.
     pub(super) fn put(&mut self, key: &[u8], before: Option<&Row>, data: &Data<'_>, ttl: Ttl) -> Outcome<()> {
         if data.elements() == 0 || matches!(ttl, Ttl::Until(deadline) if deadline <= self.now()) {
             self.delete(key, before);

@@ -38,6 +38,9 @@ pub(crate) use self::sorted_sets::for_version;
 use crate::command::{Command, Kind};
 use crate::tables::{Database, PROTOCOL, SCRIPT_ORDER, SCRIPTS, SPECS};
 
+/// The commands that start without a savepoint. A savepoint clones the state, and makes each write copy its path in the tree.
+const WITHOUT_SAVEPOINT: [&str; 1] = ["set"];
+
 /// The decisions.
 pub(crate) struct Redis {
     /// The limits of this member. They count while it leads.
@@ -103,11 +106,12 @@ impl Protocol for Redis {
 
     /// The reply is for [`crate::command::reply`].
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        let savepoint = transaction.savepoint();
+        let revision = transaction.state().revision();
         let mut writer = Writer::new(transaction, &self.limits, context.random);
         let outcome = decide(&mut writer, request, true);
         if matches!(outcome, Err(Refusal::Limit(_))) {
-            transaction.rollback(&savepoint);
+            writer.roll_back();
+            assert_eq!(writer.transaction.state().revision(), revision, "a request over a limit changes no key");
         }
         outcome.unwrap_or_else(Refusal::into_reply).to_bytes()
     }
@@ -119,8 +123,16 @@ impl Protocol for Redis {
 
 fn decide(writer: &mut Writer<'_, '_>, request: &[u8], may_select: bool) -> Outcome {
     match Command::decode(request).ok().and_then(|command| command.kind) {
-        Some(Kind::Single(command)) => dispatch::run(writer, &command.words),
-        Some(Kind::Exec(exec)) => transactions::exec(writer, &exec),
+        Some(Kind::Single(command)) => {
+            if command.words.first().and_then(|name| arguments::option(name, &WITHOUT_SAVEPOINT)).is_none() {
+                writer.save();
+            }
+            dispatch::run(writer, &command.words)
+        }
+        Some(Kind::Exec(exec)) => {
+            writer.save();
+            transactions::exec(writer, &exec)
+        }
         Some(Kind::Selected(selected)) if may_select => {
             writer.database = server::database(writer.transaction.state(), selected.database.into())?;
             decide(writer, &selected.request, false)

@@ -25,6 +25,8 @@ fn a_request_beyond_a_size_leaves_nothing() {
     bench.run(&[&format!("SET {key} v"), &format!("SET large {value}"), "HSET hash a b"]);
     for (line, limit) in [
         (format!("MSET fits v {key}k v"), "max_key_bytes"),
+        (format!("SET {key}k v NX PX 1000"), "max_key_bytes"),
+        (format!("SET hash {value}v"), "max_value_bytes"),
         (format!("PUBLISH {key}k v"), "max_key_bytes"),
         (format!("SET a {value}v PX 1000"), "max_value_bytes"),
         (format!("PUBLISH a {value}v"), "max_value_bytes"),
