@@ -39,7 +39,8 @@ use crate::command::{Command, Kind};
 use crate::tables::{Database, PROTOCOL, SCRIPT_ORDER, SCRIPTS, SPECS};
 
 /// The commands that start without a savepoint. A savepoint clones the state, and makes each write copy its path in the tree.
-const WITHOUT_SAVEPOINT: [&str; 1] = ["set"];
+/// A script takes its savepoint when it needs one.
+const WITHOUT_SAVEPOINT: [&str; 3] = ["set", "evalsha", "eval"];
 
 /// The decisions.
 pub(crate) struct Redis {

@@ -5,11 +5,11 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use resp::{Value, errors};
-use state::{LeaseId, Work};
+use state::{LeaseId, Row, Work};
 
-use super::arguments::{integer, option};
+use super::arguments::{integer, is, option};
 use super::keyspace::Writer;
-use super::{Outcome, Refusal, dispatch};
+use super::{Access, Outcome, Refusal, dispatch};
 use crate::script::{self, Host};
 use crate::tables::{BYTES_PER_WORK, SCRIPT_ORDER, SCRIPTS};
 
@@ -24,6 +24,39 @@ struct Calls<'w, 'a, 'state> {
     resumed: Work,
     /// The work of the interpreter. While the script runs, only `redis.max_script_steps` limits it.
     own_work: u64,
+    /// The key and the row of a `DEL` that has replied, but has not yet changed the state.
+    deferred: Option<(Bytes, Row)>,
+}
+
+impl Calls<'_, '_, '_> {
+    /// Runs a command, and takes the savepoint as late as possible.
+    ///
+    /// A script that releases a lock reads a key, deletes it and ends. Such a script needs no savepoint, because its deletion is
+    /// deferred until no limit can refuse the script. If another command follows, the deletion happens before that command.
+    fn run(&mut self, words: &[Bytes]) -> Outcome {
+        if !self.writer.is_saved() && self.deferred.is_none() {
+            if let [name, key] = words
+                && is(name, "del")
+                && !self.is_read_only
+            {
+                self.writer.reader().spend(1)?;
+                self.deferred = self.writer.reader().row(key)?.map(|row| (key.clone(), row));
+                return Ok(Value::Integer(self.deferred.is_some().into()));
+            }
+            if dispatch::classify(words).is_ok_and(|known| known.access == Access::Read) {
+                return dispatch::run_in_script(self.writer, words, self.is_read_only);
+            }
+        }
+        self.writer.save();
+        self.delete_deferred();
+        dispatch::run_in_script(self.writer, words, self.is_read_only)
+    }
+
+    fn delete_deferred(&mut self) {
+        if let Some((key, row)) = self.deferred.take() {
+            self.writer.delete(&key, Some(&row));
+        }
+    }
 }
 
 impl Host for Calls<'_, '_, '_> {
@@ -31,7 +64,7 @@ impl Host for Calls<'_, '_, '_> {
         let own_work = Work::since(self.resumed).cost();
         self.own_work += own_work;
         self.writer.exempt_work += own_work;
-        let outcome = dispatch::run_in_script(self.writer, arguments, self.is_read_only);
+        let outcome = self.run(arguments);
         self.resumed = Work::so_far();
         match outcome {
             Ok(reply) | Err(Refusal::Error(reply)) => Ok(reply),
@@ -52,7 +85,7 @@ fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_
     let (keys, values) = keys_and_values(arguments)?;
     let limits = writer.limits;
     let database = writer.database;
-    let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0 };
+    let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0, deferred: None };
     let reply = script::run(source, keys, values, limits.of_scripts(), &mut calls);
     // A `SELECT` ends with its script.
     calls.writer.database = database;
@@ -60,6 +93,7 @@ fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_
     calls.writer.exempt_work -= calls.own_work;
     let reply = reply.map_err(Refusal::Limit)?;
     limits.check_reply(&reply)?;
+    calls.delete_deferred();
     Ok(reply)
 }
 
@@ -97,11 +131,12 @@ fn load(writer: &mut Writer<'_, '_>, source: &[u8]) -> Outcome<String> {
     writer.limits.check_script(source)?;
     writer.reader().spend(source.len() / BYTES_PER_WORK)?;
     let digest = script::sha1_hex(source);
-    let transaction = &mut *writer.transaction;
-    if transaction.state().get(SCRIPTS, digest.as_bytes()).is_some() {
+    if writer.transaction.state().get(SCRIPTS, digest.as_bytes()).is_some() {
         return Ok(digest);
     }
     script::check(source, writer.limits.of_scripts()).map_err(Refusal::error)?;
+    writer.save();
+    let transaction = &mut *writer.transaction;
     let mut order = transaction.state().prefix(SCRIPT_ORDER, &[]);
     let newest = order.next_back().and_then(|(number, _)| number.try_into().ok()).map_or(0, u64::from_be_bytes);
     transaction.put(SCRIPT_ORDER, &(newest + 1).to_be_bytes(), digest.as_bytes(), LeaseId::NONE);

@@ -120,3 +120,26 @@ fn a_full_cache_evicts_its_oldest_script_and_shrinks_to_a_lowered_limit() {
     assert_eq!(bench.ask(&exists), cached([1, 0, 0, 0, 0, 1]));
     bench.check_invariants();
 }
+
+#[test]
+fn a_script_over_a_limit_leaves_nothing_whether_or_not_it_is_cached() {
+    let mut bench = Bench::new();
+    bench.redis.limits.max_script_steps = 100_000;
+    bench.redis.limits.max_reply_bytes = 100;
+    bench.run(&["SET job me PX 1000"]);
+    for writes in
+        ["redis.call('del', 'job')", "redis.call('del', 'job') redis.call('get', 'job')", "redis.call('set', 'a', 1)"]
+    {
+        for (end, limit) in
+            [("while true do end", "max_script_steps"), ("return string.rep('x', 101)", "max_reply_bytes")]
+        {
+            let script = format!("{writes} {end}");
+            let request = command::single(FIRST, vec!["EVAL".into(), script.clone().into(), "0".into()]);
+            bench.refuses(&request, limit);
+            assert!(
+                !bench.request(&command::single(FIRST, vec!["SCRIPT".into(), "LOAD".into(), script.into()])).is_error()
+            );
+            bench.refuses(&request, limit);
+        }
+    }
+}

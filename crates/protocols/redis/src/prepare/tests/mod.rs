@@ -163,3 +163,23 @@ fn a_failed_attempt_at_a_lock_writes_nothing() {
     bench.run(&["HDEL missing field", "DEL missing", "PEXPIRE missing 5", "PTTL job", "DELEX job IFEQ other"]);
     assert_eq!(bench.state.hash(), before);
 }
+
+#[test]
+fn a_script_sees_its_own_deletion_and_keeps_it_after_an_error() {
+    let mut bench = Bench::new();
+    for (end, expected) in [
+        ("return deleted", Some(1)),
+        ("return redis.call('exists', 'job')", Some(0)),
+        ("return redis.call('del', 'job')", Some(0)),
+        ("redis.pcall('select', 1) return deleted", Some(1)),
+        ("error('failed')", None),
+    ] {
+        // Only the second run finds the script in the cache, and so defers the deletion.
+        for _ in 0..2 {
+            bench.run(&["SET job me PX 1000"]);
+            let reply = bench.eval(&format!("local deleted = redis.call('del', 'job') {end}"));
+            assert_eq!((reply.as_integer(), bench.integer("EXISTS job")), (expected, 0), "{end}");
+            bench.check_invariants();
+        }
+    }
+}
