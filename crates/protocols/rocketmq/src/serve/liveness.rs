@@ -61,21 +61,25 @@ impl ConnectedBrokers {
     }
 }
 
+fn policy(settings: &RocketMqSettings) -> Policy {
+    Policy {
+        is_enabled: settings.fast_failover,
+        refusals: 3,
+        timeouts: Some(1),
+        // The two pauses outlast a short refusal, and let the loss of further brokers show before an election.
+        interval: Duration::from_millis(50),
+        // The probe asks for an answer, which a dying process does not give although its port is still open.
+        window: Duration::ZERO,
+        // A single broker is always the majority.
+        mass_loss: Some(2),
+        repeat_after: settings.probe_after.max(PROBE_TIMEOUT),
+    }
+}
+
 impl Liveness {
     pub(super) fn new(settings: &RocketMqSettings, member: &Handle) -> Liveness {
-        let policy = Policy {
-            is_enabled: settings.fast_failover,
-            refusals: 3,
-            timeouts: Some(1),
-            interval: Duration::from_millis(50),
-            // The probe asks for an answer, which a dying process does not give although its port is still open.
-            window: Duration::ZERO,
-            // A single broker is always the majority.
-            mass_loss: Some(2),
-            repeat_after: settings.probe_after.max(PROBE_TIMEOUT),
-        };
         Liveness {
-            detector: FailureDetector::new(policy),
+            detector: FailureDetector::new(policy(settings)),
             witnesses: Witnesses::new(member.clone(), PROTOCOL, WITNESS_TIMEOUT),
             order: RwLock::new(()),
             probes: Semaphore::new(PROBES_MAX),
@@ -270,4 +274,47 @@ async fn refute(shared: &Shared, suspected: &[String]) {
         refutations.spawn(async move { decide(&member, refutation).await.0 });
     }
     refutations.join_all().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use frontend::failure_detector::{Action, Detector};
+
+    use super::*;
+
+    /// The finding for a master that loses its connection at time 0, and the time of that finding. All times are milliseconds.
+    fn examine_master(refuses_until: u64, slave_lost_at: Option<u64>) -> Option<(Finding, u64)> {
+        let mut detector = Detector::new(policy(&RocketMqSettings::default()));
+        let live = BTreeSet::from(["master", "slave"]);
+        let began = Instant::now();
+        detector.connected("master", None);
+        detector.connected("slave", None);
+        detector.disconnected(&"master", began);
+        for time in 0..1000 {
+            let now = began + Duration::from_millis(time);
+            if slave_lost_at == Some(time) {
+                detector.disconnected(&"slave", now);
+            }
+            let outcome = if time < refuses_until { Outcome::Refused } else { Outcome::Answered };
+            while let Some(action) = detector.poll(&live, 1, now).pop() {
+                match action {
+                    Action::Probe(request) => {
+                        detector.probed(&request, ProbeResult { outcome, target: String::new() }, None, now);
+                    }
+                    Action::Verdict(Verdict { key: "master", finding, .. }) => return Some((finding, time)),
+                    Action::Verdict(_) => {}
+                }
+            }
+        }
+        None
+    }
+
+    #[test]
+    fn a_master_outlasts_a_short_refusal_and_a_staggered_mass_loss() {
+        assert_eq!(examine_master(u64::MAX, None), Some((Finding::Refused, 100)));
+        assert_eq!(examine_master(99, None), Some((Finding::Inconclusive, 100)));
+        assert_eq!(examine_master(u64::MAX, Some(99)), Some((Finding::MassLoss { lost: 2, connected: 0 }, 100)));
+    }
 }
