@@ -127,6 +127,7 @@ impl Dispatcher {
         };
         let dispatched = stopped_at.map_or(view.revision(), |revision| revision - 1);
         registry.dispatched = dispatched;
+        registry.wake_readers();
         drop(registry);
         self.announce(dispatched);
         stopped_at.is_none()

@@ -8,6 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::task::Waker;
 
 use state::interest::{Interest, InterestIndex};
 use state::{ChangeRef, Row, TableId};
@@ -42,6 +43,8 @@ pub(super) struct Registry {
     /// The minimum of the held bytes since mailboxes were last emptied.
     held_least: usize,
     waking: ReaderWaker,
+    /// The readers whose mailboxes the current step has filled. The list is empty between steps.
+    readers: Vec<Waker>,
 }
 
 /// One mailbox's queue, and its watches by token.
@@ -87,6 +90,7 @@ impl Registry {
             limit: capacity.bytes.saturating_mul(2),
             held_least: 0,
             waking: ReaderWaker::default(),
+            readers: Vec::new(),
         }
     }
 
@@ -195,24 +199,28 @@ impl Registry {
     }
 
     /// Puts a whole revision into the mailboxes.
+    /// The caller ends its step with [`Registry::wake_readers`].
     pub(super) fn deliver(&mut self, due: Due) {
         if due.batches.is_empty() {
             return;
         }
         self.held.add(due.list_bytes);
-        let mut readers = Vec::with_capacity(due.batches.len());
         for (mailbox, batch) in due.batches {
             let queue = &self.mailboxes.get(&mailbox).expect("a mailbox with a watch is registered").queue;
             // Only the watches in this batch are lost. The mailbox's other watches continue.
             match queue.push(self.group, due.revision, batch, self.capacity) {
-                Ok(reader) => readers.extend(reader),
+                Ok(reader) => self.readers.extend(reader),
                 Err(batch) => {
                     self.held.free(batch.list_bytes());
                     self.lose(mailbox, batch.resume_points(due.revision));
                 }
             }
         }
-        self.waking.wake(readers);
+    }
+
+    /// Wakes each reader once for all revisions of a step, so that it can send them in one write.
+    pub(super) fn wake_readers(&mut self) {
+        self.waking.wake(std::mem::take(&mut self.readers));
     }
 
     pub(super) fn lose_all(&mut self, from_revision: u64) {

@@ -351,6 +351,24 @@ fn a_huge_revision_delays_no_other_protocol() {
     });
 }
 
+#[test]
+fn a_reader_is_woken_after_all_revisions_of_a_step() {
+    struct Reader(Mailbox);
+    impl std::task::Wake for Reader {
+        fn wake(self: Arc<Self>) {
+            assert_eq!(counts(&self.0).len(), 2);
+        }
+    }
+    let Fixture { mut state, hub, mailbox } = Fixture::new();
+    let reader = Arc::new(Reader(mailbox));
+    let waker = std::task::Waker::from(reader.clone());
+    assert!(Box::pin(reader.0.recv()).as_mut().poll(&mut std::task::Context::from_waker(&waker)).is_pending());
+    fill(&mut state, TABLE, "busy/a", 1, 0);
+    fill(&mut state, TABLE, "busy/b", 1, 0);
+    hub.dispatch(&state);
+    assert!(reader.0.try_recv().is_none(), "the reader was not woken");
+}
+
 struct Woken(std::sync::mpsc::Sender<()>);
 
 impl std::task::Wake for Woken {
