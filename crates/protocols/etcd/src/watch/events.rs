@@ -4,9 +4,10 @@
 use bytes::Bytes;
 use node::Notice;
 use prost::Message;
-use state::{Change, ChangeKind, HistoryError, State};
+use prost::encoding::{WireType, encode_key, encode_varint, int64};
+use state::{Change, ChangeKind, HistoryError, Row, State};
 
-use crate::tables::{KEYS, key_value, signed};
+use crate::tables::{KEYS, key_only, key_value, signed};
 use crate::wire::etcdserverpb::WatchResponse;
 use crate::wire::etcdserverpb::watch_create_request::FilterType;
 use crate::wire::mvccpb::event::EventType;
@@ -49,9 +50,8 @@ impl EventFilter {
     /// concerns every watch that this one concerns, so all make the same event.
     pub(super) fn event(self, notice: &Notice, first: impl FnOnce() -> Option<Change>) -> Option<&Bytes> {
         let form = usize::from(self.previous);
-        self.keeps(notice).then(|| {
-            notice.borrowed_form(form, |change| event(change, self.previous.then_some(first)).encode_to_vec().into())
-        })
+        self.keeps(notice)
+            .then(|| notice.borrowed_form(form, |change| encode(change, self.previous.then_some(first)).into()))
     }
 }
 
@@ -66,24 +66,63 @@ pub(super) fn event(change: &Change, first: Option<impl FnOnce() -> Option<Chang
         Some(row) => key_value(key, row),
         None => KeyValue { key, mod_revision: signed(change.revision), ..KeyValue::default() },
     };
-    let prev_kv = first.and_then(|first| previous(change, first));
+    let prev_kv = first.and_then(|first| previous(change, first)).map(|row| key_value(change.key.to_bytes(), &row));
     Event { r#type: i32::from(kind), kv: Some(kv), prev_kv }
 }
 
 /// The key as it was when the revision began. A key that came into being in this very revision has no past to show,
 /// not even if it was deleted in the same transaction before.
-fn previous(change: &Change, first: impl FnOnce() -> Option<Change>) -> Option<KeyValue> {
+fn previous(change: &Change, first: impl FnOnce() -> Option<Change>) -> Option<Row> {
     if change.after.as_ref().is_some_and(|row| row.created() == change.revision) {
         return None;
     }
     let before = change.before.as_ref()?;
-    let row = if before.modified() < change.revision {
-        before.clone()
+    if before.modified() < change.revision {
+        Some(before.clone())
     } else {
         // The transaction wrote the key before: what it found there is what its first change of it replaced.
-        first()?.before?
-    };
-    Some(key_value(change.key.to_bytes(), &row))
+        first()?.before
+    }
+}
+
+/// Encodes [`event`]. A put is encoded straight from its rows, which saves an allocation for each key and value.
+fn encode(change: &Change, first: Option<impl FnOnce() -> Option<Change>>) -> Vec<u8> {
+    let Some(after) = &change.after else { return event(change, first).encode_to_vec() };
+    let before = first.and_then(|first| previous(change, first));
+    // These are the fields `kv` and `prev_kv`. The type of a put is the default, which is not encoded.
+    let fields = [(2, Some(after)), (3, before.as_ref())].map(|(field, row)| {
+        let row = row?;
+        let numbers = key_only(Bytes::new(), row);
+        let length = field_bytes(change.key.len()) + numbers.encoded_len() + field_bytes(row.value().len());
+        Some((field, numbers, row.value(), length))
+    });
+    let mut output = Vec::with_capacity(fields.iter().flatten().map(|(.., length)| field_bytes(*length)).sum());
+    for (field, mut numbers, value, length) in fields.into_iter().flatten() {
+        // The fields of a `KeyValue` are the key, three numbers, the value and the lease.
+        let lease = std::mem::take(&mut numbers.lease);
+        begin_field(field, length, &mut output);
+        begin_field(1, change.key.len(), &mut output);
+        output.extend_from_slice(&change.key);
+        numbers.encode_raw(&mut output);
+        begin_field(5, value.len(), &mut output);
+        output.extend_from_slice(value);
+        if lease != 0 {
+            int64::encode(6, &lease, &mut output);
+        }
+    }
+    output
+}
+
+/// The encoded size of a field with `length` bytes and a number below 16. An empty field is left out.
+fn field_bytes(length: usize) -> usize {
+    if length == 0 { 0 } else { 1 + prost::length_delimiter_len(length) + length }
+}
+
+fn begin_field(field: u32, length: usize, output: &mut Vec<u8>) {
+    if length > 0 {
+        encode_key(field, WireType::LengthDelimited, output);
+        encode_varint(length as u64, output);
+    }
 }
 
 /// Cuts a response into fragments of at most `max_bytes` each, as far as single events allow. All but the last are
@@ -110,4 +149,33 @@ pub(super) fn fragments(response: WatchResponse, max_bytes: usize) -> Vec<WatchR
     }
     fragments.last_mut().expect("there is a first fragment from the start").fragment = false;
     fragments
+}
+
+#[cfg(test)]
+mod tests {
+    use state::LeaseId;
+
+    use super::*;
+    use crate::tables::{PROTOCOL, TABLES};
+
+    #[test]
+    fn an_event_from_rows_has_the_bytes_of_the_generated_encoder() {
+        let mut state = State::new(TABLES);
+        for (length, lease) in [(1, 0), (0, 7), (127, 0), (128, i64::MAX), (20_000, 0)] {
+            let mut transaction = state.begin(0);
+            let value = vec![7; length];
+            if lease != 0 {
+                transaction.grant(LeaseId(lease), 1000, PROTOCOL.0);
+            }
+            transaction.put(KEYS, b"key", &value, LeaseId(lease));
+            transaction.finish();
+        }
+        for change in history(&state, 2).unwrap() {
+            for first in [None, Some(|| None::<Change>)] {
+                let encoded = encode(&change, first);
+                assert_eq!(encoded, event(&change, first).encode_to_vec());
+                assert_eq!(encoded.capacity(), encoded.len());
+            }
+        }
+    }
 }
