@@ -23,6 +23,9 @@ use crate::storage::Storage;
 /// How far ahead of the records a new segment is filled with zeros, in bytes. A larger value would slow down the sync
 /// that includes the zeros, and a smaller one would slow down more syncs.
 const WRITE_AHEAD: u64 = 1 << 20;
+/// The most bytes of one write of those zeros. Linux caches a write in folios (groups of pages) of up to its size. On
+/// ext4, each later write and sync visits all blocks of its folio, so a large folio slows small batches down.
+const WRITE_AHEAD_PIECE: usize = 64 << 10;
 /// The size of a page of the page cache, in bytes.
 const PAGE: usize = 4 << 10;
 static ZEROS: [u8; 2 * PAGE] = [0; 2 * PAGE];
@@ -300,9 +303,14 @@ impl<S: Storage> Log<S> {
         self.active.written = end;
         if size <= WRITE_AHEAD / 4 {
             let until = self.active.header.size.min(end + WRITE_AHEAD);
-            let zeros = vec![0; usize::try_from(until - end).expect("at most WRITE_AHEAD")];
-            self.disk.write_at(&self.active.file, end, &[IoSlice::new(&zeros)])?;
-            self.active.written = until;
+            let zeros = vec![0; WRITE_AHEAD_PIECE];
+            while self.active.written < until {
+                let from = self.active.written;
+                let to = (from + 1).next_multiple_of(WRITE_AHEAD_PIECE as u64).min(until);
+                let piece = &zeros[..usize::try_from(to - from).expect("at most WRITE_AHEAD_PIECE")];
+                self.disk.write_at(&self.active.file, from, &[IoSlice::new(piece)])?;
+                self.active.written = to;
+            }
         }
         Ok(())
     }

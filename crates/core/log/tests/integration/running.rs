@@ -269,3 +269,20 @@ fn files_that_are_not_the_logs_are_left_alone_or_refused() {
         "unsupported format 9 of 00000000000000000001.segment (supported: 1): start the version that wrote it"
     );
 }
+
+/// The number of writes of zeros after the first record of a new log, if that record has this many bytes.
+fn writes_of_zeros(bytes: usize) -> u64 {
+    let is_enough = |writes: &u64| {
+        let storage = MemoryStorage::new();
+        let (mut log, ..) = Log::open(storage.clone(), LogOptions { segment_size: 2 << 20, ..options() }).unwrap();
+        // The batch, its sync and its mark take one operation each.
+        storage.halt_after(3 + writes);
+        append(&mut log, &vec![7; bytes]).is_ok()
+    };
+    (0..100).find(is_enough).unwrap()
+}
+
+#[test]
+fn the_zeros_after_a_small_batch_are_written_in_pieces() {
+    assert_eq!(writes_of_zeros(10_000), 17, "an unaligned MiB touches 17 pieces of 64 KiB");
+}
