@@ -301,7 +301,7 @@ impl<S: Storage> Log<S> {
             return Ok(());
         }
         self.active.written = end;
-        if size <= WRITE_AHEAD / 4 {
+        if size <= WRITE_AHEAD / 8 {
             let until = self.active.header.size.min(end + WRITE_AHEAD);
             let zeros = vec![0; WRITE_AHEAD_PIECE];
             while self.active.written < until {

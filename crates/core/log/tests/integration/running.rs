@@ -286,3 +286,8 @@ fn writes_of_zeros(bytes: usize) -> u64 {
 fn the_zeros_after_a_small_batch_are_written_in_pieces() {
     assert_eq!(writes_of_zeros(10_000), 17, "an unaligned MiB touches 17 pieces of 64 KiB");
 }
+
+#[test]
+fn no_zeros_are_written_ahead_of_a_large_batch() {
+    assert_eq!(writes_of_zeros(200_000), 0);
+}
