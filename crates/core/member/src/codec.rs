@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use raft::{Ballot, Body, Entries, Entry, Index, Learner, LogId, Membership, NodeId, SnapshotMeta, Term};
 
 use crate::Batch;
@@ -100,9 +100,26 @@ impl Writer {
         self.length
     }
 
-    /// The output so far, for filling in a header afterwards. `None` if the output has several buffers.
-    pub(crate) fn in_one_piece(&mut self) -> Option<&mut [u8]> {
-        self.parts.is_empty().then_some(&mut self.fields[..])
+    /// A frame: the length and the CRC-32C of the bytes that `write` adds, followed by those bytes.
+    pub(crate) fn frame(&mut self, write: impl FnOnce(&mut Writer)) {
+        let first_part = self.parts.len();
+        let header_start = self.fields.len();
+        self.u64(0);
+        let content_start = self.fields.len();
+        let length_before = self.length;
+        write(self);
+        let length = u32::try_from(self.length - length_before).expect("messages are bounded far below 4 GiB");
+        let header = |checksum: u32| (u64::from(checksum) << 32 | u64::from(length)).to_le_bytes();
+        let Some(first) = self.parts.get_mut(first_part) else {
+            let checksum = crc32c::crc32c(&self.fields[content_start..]);
+            self.fields[header_start..content_start].copy_from_slice(&header(checksum));
+            return;
+        };
+        // A long payload has frozen the buffer with the placeholder, so the header becomes a buffer of its own.
+        let earlier = first.split_to(content_start).slice(..header_start);
+        let content = self.parts[first_part..].iter().map(|part| &part[..]).chain([&self.fields[..]]);
+        let header = Bytes::copy_from_slice(&header(content.fold(0, crc32c::crc32c_append)));
+        self.parts.splice(first_part..first_part, [earlier, header].into_iter().filter(|part| !part.is_empty()));
     }
 
     /// Returns the buffers of the output, in order.
@@ -193,22 +210,22 @@ impl Reader {
 
     /// A byte.
     pub fn u8(&mut self) -> Option<u8> {
-        Some(self.take(1)?[0])
+        self.bytes.try_get_u8().ok()
     }
 
     /// Four bytes.
     pub fn u32(&mut self) -> Option<u32> {
-        Some(u32::from_le_bytes(self.take(4)?[..].try_into().ok()?))
+        self.bytes.try_get_u32_le().ok()
     }
 
     /// Eight bytes.
     pub fn u64(&mut self) -> Option<u64> {
-        Some(u64::from_le_bytes(self.take(8)?[..].try_into().ok()?))
+        self.bytes.try_get_u64_le().ok()
     }
 
     /// Sixteen bytes.
     pub fn u128(&mut self) -> Option<u128> {
-        Some(u128::from_le_bytes(self.take(16)?[..].try_into().ok()?))
+        self.bytes.try_get_u128_le().ok()
     }
 
     /// A boolean, in one byte.

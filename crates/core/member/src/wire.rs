@@ -47,22 +47,17 @@ pub enum BadFrame {
 /// Encodes a message as a frame. The result is a list of buffers, so that large payloads are not copied.
 #[must_use]
 pub fn encode_frame(message: &PeerMessage) -> Vec<Bytes> {
+    encode_frames([message])
+}
+
+/// Like [`encode_frame`], for several messages. Consecutive small frames share one buffer.
+#[must_use]
+pub fn encode_frames<'a>(messages: impl IntoIterator<Item = &'a PeerMessage>) -> Vec<Bytes> {
     let mut writer = Writer::default();
-    // Reserve the header's bytes, so that most frames need only one buffer.
-    writer.u64(0);
-    write_message(&mut writer, message);
-    let length = u32::try_from(writer.length() - FRAME_HEADER_BYTES).expect("messages are bounded far below 4 GiB");
-    let header = |checksum: u32| (u64::from(checksum) << 32 | u64::from(length)).to_le_bytes();
-    if let Some(frame) = writer.in_one_piece() {
-        let (room, content) = frame.split_at_mut(FRAME_HEADER_BYTES);
-        room.copy_from_slice(&header(crc32c::crc32c(content)));
-        return writer.finish();
+    for message in messages {
+        writer.frame(|writer| write_message(writer, message));
     }
-    let mut parts = writer.finish();
-    parts[0].advance(FRAME_HEADER_BYTES);
-    let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
-    parts.insert(0, Bytes::copy_from_slice(&header(checksum)));
-    parts
+    writer.finish()
 }
 
 /// An empty frame, which is the keepalive of a connection.

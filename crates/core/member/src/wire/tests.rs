@@ -216,3 +216,13 @@ fn garbage_under_a_true_checksum_never_panics() {
         }
     }
 }
+
+#[test]
+fn frames_that_share_buffers_round_trip_beside_long_payloads() {
+    let long = PeerMessage::Announce { after: 1, delta: vec![7; 5000].into() };
+    let messages = [vec![long.clone()], samples(), vec![long.clone(), long], samples()].concat();
+    let mut received = BytesMut::from(&encode_frames(&messages).concat()[..]);
+    let decoded: Vec<_> = std::iter::from_fn(|| decode_frame(&mut received, usize::MAX).unwrap()).collect();
+    assert_eq!(decoded, messages);
+    assert_eq!(encode_frames([&PeerMessage::BulkPing; 100]).len(), 1);
+}

@@ -48,13 +48,13 @@ struct Queue {
 }
 
 impl Outbox {
-    /// Encodes and queues a message, if the outbox is open. Returns whether the queue now exceeds `limit` bytes.
-    pub(super) fn push(&self, message: impl FnOnce() -> Vec<Bytes>, limit: usize) -> bool {
+    /// Encodes and queues messages, if the outbox is open. Returns whether the queue now exceeds `limit` bytes.
+    pub(super) fn push(&self, frames: impl FnOnce() -> Vec<Bytes>, limit: usize) -> bool {
         let mut queue = self.lock();
         if !queue.open {
             return false;
         }
-        for part in message() {
+        for part in frames() {
             queue.push(part);
         }
         queue.bytes > limit

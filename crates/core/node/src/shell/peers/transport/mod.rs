@@ -52,7 +52,7 @@ use crate::questions::PeerSender;
 use crate::shell::snapshots::store::Store;
 use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Slot, Slots};
 use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
-use member::wire::encode_frame;
+use member::wire::{encode_frame, encode_frames};
 use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
 
 /// Timeout for each step of the handshake.
@@ -204,20 +204,24 @@ impl Transport {
         }
         let peer_set = self.peer_set.load();
         let limit = self.shared.limits.peer_queue_bytes;
-        for (to, message) in messages {
-            let Some(peer) = peer_set.peers.get(to) else { continue };
-            let frame = || {
-                let parts = encode_frame(message);
-                self.shared.traffic.with(*to).count_sent(&parts);
+        let outboxes = peer_set.peers.values().flat_map(|peer| peer.lanes.iter().map(move |lane| (peer, lane)));
+        for (peer, (lane, outbox)) in outboxes {
+            let own = messages.iter().filter(|(to, message)| *to == peer.id && message.lane() == *lane);
+            if own.clone().next().is_none() {
+                continue;
+            }
+            let frames = || {
+                let parts = encode_frames(own.map(|(_, message)| message));
+                self.shared.traffic.with(peer.id).count_sent(&parts);
                 parts
             };
-            if peer.lanes[&message.lane()].push(frame, limit) {
+            if outbox.push(frames, limit) {
                 let name = &peer.address().name;
                 warn!("slow peer {name}: limits.peer_queue_bytes = {limit} exceeded, reconnecting");
                 self.close_all(peer, &mut peer.lock());
             }
+            outbox.flush();
         }
-        peer_set.peers.values().flat_map(|peer| peer.lanes.values()).for_each(Outbox::flush);
     }
 
     /// Opens a separate connection for one snapshot transfer.
