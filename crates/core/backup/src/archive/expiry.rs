@@ -57,10 +57,20 @@ pub(super) fn remove(store: &mut dyn ObjectStore, names: impl Iterator<Item = St
 /// The current time for retention, after a full copy at `now_milliseconds`. A clock that jumps ahead must not expire
 /// the whole history at once. So the result is at most two snapshot intervals after the previous copy, or [`STEP_MIN`]
 /// if that is longer.
-pub(super) fn trusted_time(objects: &[Object], own: u64, now_milliseconds: u64, snapshot_interval: Duration) -> u64 {
+///
+/// A full store accepts no new copy until old ones expire. So the bound also advances by `failing_for`, the time for
+/// which full copies have failed, by the monotonic clock.
+pub(super) fn trusted_time(
+    objects: &[Object],
+    own: u64,
+    now_milliseconds: u64,
+    snapshot_interval: Duration,
+    failing_for: Duration,
+) -> u64 {
     let before =
         points(objects, own).map(|point| point.unix_milliseconds).filter(|time| *time < now_milliseconds).max();
-    let step = u64::try_from(snapshot_interval.saturating_mul(2).max(STEP_MIN).as_millis()).unwrap_or(u64::MAX);
+    let step = snapshot_interval.saturating_mul(2).max(STEP_MIN).saturating_add(failing_for);
+    let step = u64::try_from(step.as_millis()).unwrap_or(u64::MAX);
     before.map_or(now_milliseconds, |before| now_milliseconds.min(before.saturating_add(step)))
 }
 

@@ -53,6 +53,8 @@ struct Uploader {
     next_copy_at: Instant,
     /// The current backoff of full copies; zero after a success.
     backoff: Duration,
+    /// The time of the first failed full copy since the last success.
+    copies_fail_since: Option<Instant>,
     /// The last put of entries failed.
     is_failing: bool,
     /// The last logged failure, until the backup works again.
@@ -97,6 +99,7 @@ impl ArchiveWorker {
             store: None,
             next_copy_at: Instant::now(),
             backoff: Duration::ZERO,
+            copies_fail_since: None,
             is_failing: false,
             problem: None,
             is_deleting: false,
@@ -232,12 +235,11 @@ fn put_copy(shared: &Mutex<Uploader>, options: &BackupOptions, copy: FullCopy) {
     if std::mem::replace(&mut lock(shared).is_deleting, true) {
         return;
     }
+    let failing_for = lock(shared).copies_fail_since.map_or(Duration::ZERO, |since| since.elapsed());
     let deleted = Outline::read(&mut *store).and_then(|Outline { objects, keys, .. }| {
         let noted = if result.is_ok() { expiry::note_keys(&mut *store, &keys, options) } else { Ok(()) };
-        let now = match result {
-            Ok(_) => expiry::trusted_time(&objects, object.ensemble(), now_milliseconds, options.snapshot_interval),
-            Err(_) => now_milliseconds,
-        };
+        let now =
+            expiry::trusted_time(&objects, object.ensemble(), now_milliseconds, options.snapshot_interval, failing_for);
         let is_expired = expiry::expiry(&objects, object.ensemble(), now, options.keep);
         is_expired.map_or(Ok(()), |is_expired| expiry::remove_expired(&mut *store, is_expired)).and(noted)
     });
@@ -288,6 +290,7 @@ impl Uploader {
         self.backoff =
             if result.is_ok() { Duration::ZERO } else { next_backoff(self.backoff, self.options.flush_interval) };
         self.next_copy_at = Instant::now() + self.backoff;
+        self.copies_fail_since = result.is_err().then(|| self.copies_fail_since.unwrap_or_else(Instant::now));
         self.report();
         if let Err(failure) = result {
             self.fail(failure);

@@ -233,9 +233,23 @@ fn a_clock_that_jumps_ahead_does_not_expire_the_history_at_once() {
     const DAY: u64 = 86_400_000;
     let trusted = |days: [u64; 2]| {
         let copies = days.map(|day| copy(1, day, day * DAY));
-        expiry::trusted_time(&copies, 1, days[1] * DAY, Duration::from_millis(DAY)) / DAY
+        expiry::trusted_time(&copies, 1, days[1] * DAY, Duration::from_millis(DAY), Duration::ZERO) / DAY
     };
     assert_eq!([trusted([9, 10]), trusted([9, 400]), trusted([400, 401])], [10, 11, 401]);
+}
+
+#[test]
+fn failing_copies_expire_the_history_only_as_time_really_passes() {
+    const DAY: u64 = 86_400_000;
+    let days = |count: u64| Duration::from_millis(count * DAY);
+    let copies = [3, 5, 7, 10].map(|day| copy(1, day, day * DAY));
+    let expired = |today: u64, failing_days: u64| {
+        let now = expiry::trusted_time(&copies, 1, today * DAY, days(1), days(failing_days));
+        expiry::expired(&copies.map(Object::name), 1, now, days(7))
+    };
+    assert_eq!(expired(400, 0), copies[..1], "a clock jump counts as two intervals");
+    assert_eq!(expired(16, 5), copies[..2], "retention never runs ahead of the clock");
+    assert_eq!(expired(17, 6), copies[..3], "a full store keeps freeing space");
 }
 
 #[test]
