@@ -13,8 +13,8 @@
 //! revision 7   delete a, was 2
 //! ```
 //!
-//! After a compaction at 6, reclaiming drops entry 5, and removes `a = 1` from the table's history. Entry 6 stays,
-//! because a watch may start there.
+//! After a compaction at 6, reclaiming drops entry 5, and removes `a = 1` from the table's index if it is there.
+//! Entry 6 stays, because a watch may start there.
 //!
 //! The *weight* of a change estimates its memory in bytes. Each entry stores the cumulative weight, so one subtraction
 //! gives the gain of a compaction.
@@ -362,8 +362,12 @@ impl Feed {
     /// Reclaims one step: passes at most `budget` changes at or below the compaction point to `forget`, and drops
     /// entries below that point. Returns the budget used, which is less than `budget` only if no work remains.
     ///
-    /// `forget` also gets the revision of each change, and its index in that revision.
-    pub(crate) fn reclaim(&mut self, budget: usize, mut forget: impl FnMut(u64, usize, &ChangeRef<'_>)) -> usize {
+    /// `forget` also gets the revision of each change, its entry, and its index in that entry.
+    pub(crate) fn reclaim(
+        &mut self,
+        budget: usize,
+        mut forget: impl FnMut(u64, EntryRef<'_>, usize, &ChangeRef<'_>),
+    ) -> usize {
         let compacted = self.compacted;
         let mut used = 0;
         let mut dropped = 0;
@@ -378,7 +382,7 @@ impl Feed {
                 let here = (entry.len() - self.progress.changes).min(budget - used);
                 let mut changes = entry.changes_from(self.progress.changes);
                 for index in self.progress.changes..self.progress.changes + here {
-                    forget(revision, index, &changes.next().expect("no more are taken than there are"));
+                    forget(revision, entry, index, &changes.next().expect("no more are taken than there are"));
                 }
                 used += here;
                 self.progress.changes += here;

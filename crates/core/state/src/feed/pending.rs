@@ -4,6 +4,7 @@
 
 use super::packed::Packed;
 use super::{Change, PART_CHANGES};
+use crate::row::Row;
 use crate::table::{History, TableId};
 
 /// Changes that are in no feed yet.
@@ -32,6 +33,17 @@ impl Pending {
         if self.changes.len() >= PART_CHANGES {
             self.sort(history);
         }
+    }
+
+    /// The row before the first change of this key, among the first `searched` changes of its protocol.
+    pub(crate) fn replaced_row(&self, table: TableId, key: &[u8], searched: usize) -> Option<&Row> {
+        let portion = self.sorted.iter().find(|portion| portion.table.group() == table.group());
+        if let Some(part) = portion.and_then(|portion| portion.parts.first()) {
+            return part.unpack().replaced_row(table, key, searched);
+        }
+        let unsorted = self.changes.iter().filter(|change| change.table.group() == table.group());
+        let mut changes = portion.into_iter().flat_map(|portion| &portion.rest).chain(unsorted).take(searched);
+        changes.find(|change| change.table == table && *change.key == *key)?.before.as_ref()
     }
 
     /// Gives `take` the changes of each protocol that has some.

@@ -90,7 +90,7 @@ impl OldVersions {
         }
     }
 
-    /// Sets a key's version at `revision` from a snapshot. A later change of the same revision overrides an earlier
+    /// Sets a key's version at `revision`. In a snapshot, a later change of the same revision overrides an earlier
     /// one.
     pub(crate) fn restore(&mut self, key: &[u8], revision: u64, version: Restored) {
         match version {

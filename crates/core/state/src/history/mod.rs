@@ -12,6 +12,7 @@
 //!
 //! - every eighth version of a key;
 //! - each deletion, and the row that it deleted;
+//! - the row before a revision that changed its key more than once, since such a revision can skip the eighth version;
 //! - each row that a *late* change replaced. A step searches only the first changes of a revision, the *early* ones.
 //!
 //! Invariant: **each readable old version is in the index, or is the replaced row of an early change.**
@@ -36,7 +37,7 @@ use crate::work;
 const INDEX_INTERVAL: u64 = 8;
 
 /// The number of early changes in one revision of a protocol.
-const EARLY_CHANGES: usize = 4;
+pub(crate) const EARLY_CHANGES: usize = 4;
 
 /// The revision of a change, and the row that it wrote. A deletion has no row.
 type Version<'a> = (u64, Option<&'a Row>);

@@ -52,7 +52,8 @@ impl FeedReader {
             match (input.byte()?, self.open.take()) {
                 (REVISION, None) => self.open = Some(self.open_entry(state, input)?),
                 (CHANGE, Some(mut entry)) => {
-                    entry.pending.changes.push(read_change(state, entry.revision, input)?);
+                    let change = read_change(state, entry.revision, input)?;
+                    state.record_change(&mut entry.pending, change);
                     entry.missing -= 1;
                     self.changes += 1;
                     self.open = Some(entry);

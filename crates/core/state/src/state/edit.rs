@@ -15,6 +15,7 @@ use std::ops::Bound;
 
 use crate::feed::{Change, ChangeKind, LONG_KEY_BYTES, Pending};
 use crate::hash::KeyHash;
+use crate::history::{EARLY_CHANGES, Restored};
 use crate::import::RowNumbers;
 use crate::key::Key;
 use crate::lease::{Lease, LeaseId};
@@ -43,6 +44,19 @@ impl State {
         self.feeds[position].count_change()
     }
 
+    /// Adds a change to `pending`. If the revision has already put that key, this indexes the row from before the
+    /// revision. Otherwise a key that is always put twice might never have an indexed version.
+    pub(crate) fn record_change(&mut self, pending: &mut Pending, change: Change) {
+        if change.before.as_ref().is_some_and(|before| before.modified() == change.revision)
+            && change.revision > self.compacted_of(change.table)
+            && let Some(first) = pending.replaced_row(change.table, &change.key, EARLY_CHANGES)
+            && first.modified() < change.revision
+        {
+            self.restore_version(change.table, &change.key, first.modified(), Restored::Version(first.clone()));
+        }
+        pending.changes.push(change);
+    }
+
     pub(crate) fn edit_put(
         &mut self,
         pending: &mut Pending,
@@ -66,14 +80,15 @@ impl State {
         if !self.catalog.is_versioned(table) {
             return;
         }
-        pending.changes.push(Change {
+        let change = Change {
             revision,
             table,
             kind: ChangeKind::Put,
             key: Key::from(key),
             before: replaced.before.filter(|_| self.catalog.specs()[position].history == History::Kept),
             after: Some(replaced.after),
-        });
+        };
+        self.record_change(pending, change);
     }
 
     pub(crate) fn edit_delete(&mut self, pending: &mut Pending, table: TableId, key: &[u8]) {
@@ -105,14 +120,15 @@ impl State {
         if !self.catalog.is_versioned(table) {
             return;
         }
-        pending.changes.push(Change {
+        let change = Change {
             revision,
             table,
             kind: ChangeKind::Delete,
             key,
             before: Some(before).filter(|_| self.catalog.specs()[position].history == History::Kept),
             after: None,
-        });
+        };
+        self.record_change(pending, change);
     }
 
     /// Deletes up to `rows` consecutive rows, starting at the first key at or after `first`.

@@ -1,7 +1,7 @@
 //! Local changes that are not replicated: freeing compacted history, moving rows in memory, and injecting faults.
 
 use super::State;
-use crate::history::is_indexed;
+use crate::history::{EARLY_CHANGES, is_indexed};
 use crate::row::Row;
 use crate::table::TableId;
 
@@ -13,14 +13,21 @@ impl State {
         let mut waiting = 0;
         // A member calls this after every turn of its event loop, and most turns compact nothing.
         for feed in feeds.iter_mut().filter(|feed| !feed.is_reclaimed()) {
-            let used = feed.reclaim(budget, |revision, index, change| {
-                if change.after.is_some() && !change.before.is_some_and(|before| is_indexed(before, index)) {
+            let used = feed.reclaim(budget, |revision, entry, index, change| {
+                let is_deletion = change.after.is_none();
+                let indexed = match change.before {
+                    Some(before) if before.modified() == revision => {
+                        entry.replaced_row(change.table, change.key, EARLY_CHANGES)
+                    }
+                    before => before.filter(|before| is_deletion || is_indexed(before, index)),
+                };
+                if indexed.is_none() && !is_deletion {
                     return;
                 }
                 let position = catalog.position(change.table).expect("a change is of a declared table");
                 tables.change(position, |table| {
                     if let Some(past) = &mut table.past {
-                        past.forget(change.key, change.before, change.after.is_none(), revision);
+                        past.forget(change.key, indexed, is_deletion, revision);
                     }
                 });
             });

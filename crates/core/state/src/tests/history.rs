@@ -65,6 +65,36 @@ fn an_eighth_of_the_versions_is_indexed_and_each_read_is_short() {
 }
 
 #[test]
+fn a_read_is_short_if_each_revision_changes_its_key_several_times() {
+    // The revisions end with the versions 1, 3, 5 and so on. With the deletion, they all end with version 1.
+    for deletes in [false, true] {
+        let mut leader = State::new(&SPECS);
+        for revision in 2..100_u64 {
+            let mut transaction = leader.begin(revision);
+            if revision > 2 {
+                transaction.put(KEPT, b"key", b"never visible", LeaseId::NONE);
+            }
+            if deletes {
+                transaction.delete(KEPT, b"key");
+            }
+            transaction.put(KEPT, b"key", &revision.to_be_bytes(), LeaseId::NONE);
+            transaction.finish();
+        }
+        let mut restore = Restore::new(&SPECS);
+        leader.snapshot().for_each(|block| restore.push(&block).unwrap());
+        for mut state in [leader, restore.finish().unwrap()] {
+            for revision in 2..100_u64 {
+                let (row, work) = Work::of(|| state.get_at(KEPT, b"key", revision).unwrap().unwrap());
+                assert_eq!(row.value(), revision.to_be_bytes());
+                assert!(work.rows_read <= 10, "revision {revision} needs {work:?}");
+            }
+            state.begin_new_history(1);
+            assert_eq!(state.table(KEPT).past.as_ref().map(OldVersions::len), Some(0));
+        }
+    }
+}
+
+#[test]
 #[should_panic(expected = "a transaction reads old revisions only before its first write")]
 fn a_transaction_cannot_read_the_past_after_a_write() {
     let mut state = State::new(&SPECS);
