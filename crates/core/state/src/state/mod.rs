@@ -318,11 +318,13 @@ impl State {
     ) -> Result<usize, HistoryError> {
         let history = self.readable_at(table, revision)?;
         let present = history.table.rows.count(from, to);
-        if self.count_versions(table, from, to).saturating_mul(CHANGES_PER_OLD_ROW)
-            < self.feed(table).count_above(revision)
-        {
+        let count_by_keys = || {
             let mut range = RangeAt::new(history, from, to, revision);
-            return Ok(std::iter::from_fn(|| range.next().map(|_| ())).count());
+            std::iter::from_fn(|| range.next().map(|_| ())).count()
+        };
+        let mut changes_left = self.count_versions(table, from, to).saturating_mul(CHANGES_PER_OLD_ROW);
+        if changes_left < self.feed(table).count_above(revision) {
+            return Ok(count_by_keys());
         }
         // Undo the effect of each later change on the count. Deletions are added first, so that the sum cannot
         // underflow.
@@ -330,6 +332,11 @@ impl State {
         let mut deleted = 0;
         let mut changes = self.feed(table).changes(revision + 1);
         while let Some((_, change)) = changes.next_ref() {
+            // One revision can have millions of changes.
+            if changes_left == 0 {
+                return Ok(count_by_keys());
+            }
+            changes_left -= 1;
             if change.table != table || !within(change.key, from, to) {
                 continue;
             }

@@ -1,5 +1,7 @@
 //! Reads at old revisions of keys with many versions, of which the index holds only some.
 
+use std::ops::Bound;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -92,6 +94,22 @@ fn a_read_is_short_if_each_revision_changes_its_key_several_times() {
             assert_eq!(state.table(KEPT).past.as_ref().map(OldVersions::len), Some(0));
         }
     }
+}
+
+#[test]
+fn counting_one_old_key_does_not_scan_a_large_revision() {
+    let mut state = State::new(&SPECS);
+    for keys in [1, 1000_u16] {
+        let mut transaction = state.begin(1);
+        for key in 0..keys {
+            transaction.put(KEPT, &key.to_be_bytes(), b"", LeaseId::NONE);
+        }
+        transaction.finish();
+    }
+    let key = Bound::Included(&[0_u8, 0][..]);
+    let (count, work) = Work::of(|| state.count_at(KEPT, key, key, 2));
+    assert_eq!(count, Ok(1));
+    assert!((1..50).contains(&work.rows_read), "the count looks the key up, but needs {work:?}");
 }
 
 #[test]
