@@ -1,6 +1,7 @@
 //! Reads at old revisions of keys with many versions, of which the index holds only some.
 
 use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -113,10 +114,12 @@ fn counting_one_old_key_does_not_scan_a_large_revision() {
 }
 
 #[test]
-#[should_panic(expected = "a transaction reads old revisions only before its first write")]
 fn a_transaction_cannot_read_the_past_after_a_write() {
     let mut state = State::new(&SPECS);
     let mut transaction = state.begin(1);
     transaction.put(KEPT, b"key", b"value", LeaseId::NONE);
-    let _ = transaction.state().get_at(KEPT, b"key", 1);
+    let read = catch_unwind(AssertUnwindSafe(|| transaction.state().get_at(KEPT, b"key", 1).is_ok()));
+    transaction.finish();
+    let expected = "a transaction reads old revisions only before its first write";
+    assert_eq!(read.unwrap_err().downcast_ref::<&str>(), Some(&expected));
 }
