@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 const WINDOW: u32 = 1 << 20;
 
 /// What stands before each message: whether it is compressed, and its length.
-const FRAME_BYTES: usize = 5;
+pub(super) const FRAME_BYTES: usize = 5;
 
 /// A connection. Clones share it.
 #[derive(Clone)]

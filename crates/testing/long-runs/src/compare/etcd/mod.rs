@@ -3,6 +3,7 @@
 mod client;
 pub(crate) mod load;
 pub(crate) mod peers;
+mod pipeline;
 pub(crate) mod updates;
 pub(crate) mod watchers;
 

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::client::{Answers, Client, framed};
+use super::pipeline::Pipeline;
 
 const TRANSACTION: &str = "/etcdserverpb.KV/Txn";
 const COMPACT: &str = "/etcdserverpb.KV/Compact";
@@ -40,7 +41,7 @@ const COMPACTION_REVISIONS: i64 = 250_000;
 
 /// The writers and the watches on one cluster.
 pub(crate) struct Updates {
-    lanes: Vec<Lane>,
+    writers: Vec<Writer>,
     /// The revision of the last event of each watch.
     watched: Vec<watch::Receiver<i64>>,
     listeners: JoinSet<anyhow::Result<()>>,
@@ -49,15 +50,16 @@ pub(crate) struct Updates {
 impl Updates {
     /// Creates the keys, and opens the watches.
     pub(crate) async fn open(addresses: &[String]) -> anyhow::Result<Updates> {
-        let mut lanes = Vec::new();
+        let mut writers = Vec::new();
         for address in addresses.iter().cycle().take(CONNECTIONS) {
-            let client = Client::connect(address).await?;
-            for _ in 0..IN_FLIGHT {
-                let lane = Lane::create(client.clone(), lanes.len()).await?;
-                lanes.push(lane);
+            let mut client = Client::connect(address).await?;
+            let mut lanes = Vec::new();
+            for lane in 0..IN_FLIGHT {
+                lanes.push(Lane::create(&mut client, writers.len() * IN_FLIGHT + lane).await?);
             }
+            writers.push(Writer { address: address.clone(), lanes });
         }
-        let mut updates = Updates { lanes, watched: Vec::new(), listeners: JoinSet::new() };
+        let mut updates = Updates { writers, watched: Vec::new(), listeners: JoinSet::new() };
         for address in addresses {
             updates.watch(address).await?;
         }
@@ -88,7 +90,8 @@ impl Updates {
 
     /// The revision of the last write.
     fn revision(&self) -> i64 {
-        self.lanes.iter().flat_map(|lane| &lane.keys).map(|(_, revision)| *revision).max().unwrap_or(0)
+        let lanes = self.writers.iter().flat_map(|writer| &writer.lanes);
+        lanes.flat_map(|lane| &lane.keys).map(|(_, revision)| *revision).max().unwrap_or(0)
     }
 
     /// Updates keys for this long, waits for all events, and returns the time of each update.
@@ -98,13 +101,13 @@ impl Updates {
     pub(crate) async fn run(&mut self, lasts: Duration) -> anyhow::Result<Vec<Duration>> {
         let until = Instant::now() + lasts;
         let mut running = JoinSet::new();
-        for lane in self.lanes.drain(..) {
-            running.spawn(lane.run(until, self.watched.clone()));
+        for writer in self.writers.drain(..) {
+            running.spawn(writer.run(until, self.watched.clone()));
         }
         let mut took = Vec::new();
         while let Some(done) = running.join_next().await {
-            let (lane, times) = done??;
-            self.lanes.push(lane);
+            let (writer, times) = done??;
+            self.writers.push(writer);
             took.extend(times);
         }
         let last = self.revision();
@@ -120,9 +123,57 @@ impl Updates {
     }
 }
 
-/// A writer with one request in flight.
+/// The lanes of one connection.
+struct Writer {
+    address: String,
+    lanes: Vec<Lane>,
+}
+
+/// An update in flight, with the indexes of its lane and its key.
+struct Sent {
+    lane: usize,
+    key: usize,
+    time: Instant,
+}
+
+impl Writer {
+    async fn run(
+        mut self,
+        until: Instant,
+        watched: Vec<watch::Receiver<i64>>,
+    ) -> anyhow::Result<(Writer, Vec<Duration>)> {
+        // Each round connects again, because nothing would answer the server's pings in between.
+        let mut pipeline = Pipeline::connect(&self.address, TRANSACTION).await?;
+        let mut took = Vec::new();
+        for lane in 0..self.lanes.len() {
+            self.send(&mut pipeline, lane);
+        }
+        while let Some((sent, response)) = pipeline.next().await? {
+            let written = revision_of(response)?;
+            self.lanes[sent.lane].keys[sent.key].1 = written;
+            let now = Instant::now();
+            took.push(now - sent.time);
+            if written % COMPACTION_REVISIONS == 0 {
+                // The slowest watch still needs the later revisions. A physical compaction ends within this side's round.
+                let revision = watched.iter().map(|watched| *watched.borrow()).min().unwrap_or(written);
+                let mut client = Client::connect(&self.address).await?;
+                client.call(COMPACT, &pb::CompactionRequest { revision, physical: true }).await?;
+            }
+            if now < until {
+                self.send(&mut pipeline, sent.lane);
+            }
+        }
+        Ok((self, took))
+    }
+
+    fn send(&mut self, pipeline: &mut Pipeline<Sent>, lane: usize) {
+        let (key, request) = self.lanes[lane].update();
+        pipeline.call(Sent { lane, key, time: Instant::now() }, &request);
+    }
+}
+
+/// A sequence of updates, with one in flight.
 struct Lane {
-    client: Client,
     /// Each key with its `mod_revision`.
     keys: Vec<(Vec<u8>, i64)>,
     random: Random,
@@ -131,40 +182,19 @@ struct Lane {
 
 impl Lane {
     /// Creates the keys of the lane with this number. They fit into etcd's limit of 128 puts in a transaction.
-    async fn create(mut client: Client, number: usize) -> anyhow::Result<Lane> {
+    async fn create(client: &mut Client, number: usize) -> anyhow::Result<Lane> {
         let mut random = Random::new(number as u64);
         let value = random.bytes(VALUE_BYTES);
         let keys = (number..KEYS).step_by(LANES).map(|node| format!("{PREFIX}node-{node:06}").into_bytes());
         let success = keys.clone().map(|key| put(&key, &value)).collect();
-        let revision = commit(&mut client, &pb::TxnRequest { success, ..Default::default() }).await?;
-        Ok(Lane { client, keys: keys.map(|key| (key, revision)).collect(), random, value })
+        let revision = revision_of(client.call(TRANSACTION, &pb::TxnRequest { success, ..Default::default() }).await?)?;
+        Ok(Lane { keys: keys.map(|key| (key, revision)).collect(), random, value })
     }
 
-    async fn run(
-        mut self,
-        until: Instant,
-        watched: Vec<watch::Receiver<i64>>,
-    ) -> anyhow::Result<(Lane, Vec<Duration>)> {
-        let mut took = Vec::new();
-        loop {
-            let begin = Instant::now();
-            if begin >= until {
-                return Ok((self, took));
-            }
-            let written = self.update().await?;
-            took.push(begin.elapsed());
-            if written % COMPACTION_REVISIONS == 0 {
-                // The slowest watch still needs the later revisions. A physical compaction ends within this side's round.
-                let revision = watched.iter().map(|watched| *watched.borrow()).min().unwrap_or(written);
-                self.client.call(COMPACT, &pb::CompactionRequest { revision, physical: true }).await?;
-            }
-        }
-    }
-
-    /// Gives a random key a new value, and returns its new revision.
-    async fn update(&mut self) -> anyhow::Result<i64> {
-        let place = self.random.index(self.keys.len());
-        let (key, revision) = &mut self.keys[place];
+    /// Chooses a random key. Returns its index, and the request that gives it a new value.
+    fn update(&mut self) -> (usize, pb::TxnRequest) {
+        let index = self.random.index(self.keys.len());
+        let (key, revision) = &self.keys[index];
         self.value[..size_of::<i64>()].copy_from_slice(&revision.to_le_bytes());
         let guard = pb::Compare {
             key: key.clone(),
@@ -178,8 +208,7 @@ impl Lane {
             success: vec![put(key, &self.value)],
             failure: vec![pb::RequestOp { request: Some(get) }],
         };
-        *revision = commit(&mut self.client, &request).await?;
-        Ok(*revision)
+        (index, request)
     }
 }
 
@@ -188,10 +217,10 @@ fn put(key: &[u8], value: &[u8]) -> pb::RequestOp {
     pb::RequestOp { request: Some(Request::RequestPut(put)) }
 }
 
-/// Sends a transaction that must succeed, and returns its revision.
-async fn commit(client: &mut Client, request: &pb::TxnRequest) -> anyhow::Result<i64> {
-    let response = pb::TxnResponse::decode(client.call(TRANSACTION, request).await?)?;
-    ensure!(response.succeeded, "a guard fails although no other client writes its key: {:?}", request.compare);
+/// The revision in the response to a transaction that must succeed.
+fn revision_of(response: Bytes) -> anyhow::Result<i64> {
+    let response = pb::TxnResponse::decode(response)?;
+    ensure!(response.succeeded, "a guard fails although no other client writes its key: {response:?}");
     Ok(response.header.context("the response has no header")?.revision)
 }
 
