@@ -112,10 +112,11 @@ impl Page {
         low
     }
 
-    /// Prefetches the encoded keys of an open page, which are separate allocations.
-    fn fetch_texts(&self) {
-        if let Form::Open(slots) = &self.form {
-            slots.0[..self.length].iter().for_each(|slot| filled(slot).1.first.fetch_text());
+    /// Prefetches the separate allocations that a reader needs first: an open page's keys, or a sealed page's rows.
+    fn fetch_for_reading(&self) {
+        match &self.form {
+            Form::Open(slots) => slots.0[..self.length].iter().for_each(|slot| filled(slot).1.first.fetch_text()),
+            Form::Sealed(page) => page.fetch_rows(),
         }
     }
 
@@ -233,7 +234,7 @@ impl<'a> Iterator for Ascending<'a> {
         if self.index == self.page?.length {
             self.page = self.entries.page_from(self.page?.last().0.checked_add(1)?);
             self.index = 0;
-            self.page?.fetch_texts();
+            self.page?.fetch_for_reading();
         }
         self.index += 1;
         Some(self.page?.get(self.index - 1))

@@ -113,11 +113,15 @@ impl SealedPage {
         let weight_through = self.weight_through(index);
         FeedEntry { time_milliseconds, weight_through, first: Packed::new(changes.collect()), others: None }
     }
+
+    /// Prefetches the headers and reference counts of all rows, so that their cache misses overlap.
+    pub(super) fn fetch_rows(&self) {
+        self.rows.iter().for_each(Row::fetch_header);
+    }
 }
 
 impl Drop for SealedPage {
-    /// Prefetches all rows, which are rarely cached, so that the cache misses of their reference counts overlap.
     fn drop(&mut self) {
-        self.rows.iter().for_each(Row::fetch_header);
+        self.fetch_rows();
     }
 }
