@@ -88,13 +88,8 @@ macro_rules! commands {
             /// # Errors
             /// [`Refusal::Unreadable`] for anything else.
             pub(crate) fn decode(bytes: &[u8]) -> Result<(Caller, Request), Refusal> {
-                let (kind, mut body) = bytes.split_first().ok_or(Refusal::Unreadable)?;
-                let caller = if kind & CALLED == 0 {
-                    Caller::anonymous()
-                } else {
-                    Caller::decode_length_delimited(&mut body).map_err(|_| Refusal::Unreadable)?
-                };
-                let request = match kind & !CALLED {
+                let (kind, caller, body) = split(bytes).ok_or(Refusal::Unreadable)?;
+                let request = match kind {
                     $($kind => <$request>::decode(body).map(Request::$variant),)*
                     _ => return Err(Refusal::Unreadable),
                 };
@@ -224,11 +219,12 @@ fn encode_extended<S: Command>(caller: &Caller, extension: &impl Message, reques
     bytes.into()
 }
 
-/// The kind and the message of an encoded request.
-pub(crate) fn without_caller(request: &[u8]) -> Option<(u8, &[u8])> {
+/// The kind, the caller and the encoded message of a request.
+pub(crate) fn split(request: &[u8]) -> Option<(u8, Caller, &[u8])> {
     let (kind, mut body) = request.split_first()?;
-    let caller_bytes = if kind & CALLED == 0 { 0 } else { prost::decode_length_delimiter(&mut body).ok()? };
-    Some((kind & !CALLED, body.get(caller_bytes..)?))
+    let caller =
+        if kind & CALLED == 0 { Caller::anonymous() } else { Caller::decode_length_delimited(&mut body).ok()? };
+    Some((kind & !CALLED, caller, body))
 }
 
 fn extension<M: Message + Default>(request: &[u8]) -> Option<M> {

@@ -11,7 +11,7 @@ use state::{LeaseId, Row, State, Transaction};
 
 use super::{Etcd, header};
 use crate::auth::accounts;
-use crate::command::{Command as _, encode_reply, without_caller};
+use crate::command::{Command as _, encode_reply, split};
 use crate::tables::{ALARMS, KEYS, lease};
 use crate::wire::etcdserverpb::compare::CompareTarget;
 use crate::wire::etcdserverpb::response_op::Response;
@@ -32,9 +32,9 @@ pub(super) struct Update<'a> {
 impl<'a> Update<'a> {
     /// `None` for any other command. The field numbers below are those of etcd's `rpc.proto`.
     pub(super) fn parse(encoded: &'a [u8]) -> Option<Update<'a>> {
-        match without_caller(encoded)? {
-            (PutRequest::KIND, message) => Update::of_put(Fields(message)),
-            (TxnRequest::KIND, message) => Update::of_transaction(Fields(message)),
+        match split(encoded)? {
+            (PutRequest::KIND, _, message) => Update::of_put(Fields(message)),
+            (TxnRequest::KIND, _, message) => Update::of_transaction(Fields(message)),
             _ => None,
         }
     }
