@@ -292,6 +292,7 @@ fn the_manual_has_the_table_of_settings() {
         format!("| {} | {here} |\n", quoted(&mut names.split_whitespace()))
     };
     let table = format!("| setting | in Conclave |\n|---|---|\n{}\n", KEYS.iter().map(row).collect::<String>());
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/kafka-migration.md")).unwrap();
-    assert!(page.contains(&table), "docs/kafka-migration.md needs this table:\n{table}");
+    let page =
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/kafka-migration.md")).unwrap();
+    assert!(page.contains(&table), "docs/reference/kafka-migration.md needs this table:\n{table}");
 }
