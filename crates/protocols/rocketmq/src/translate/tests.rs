@@ -138,7 +138,8 @@ fn the_manual_has_the_table_of_the_translation() {
         };
         format!("| {} | {meaning} |", names.split(' ').map(shown).collect::<Vec<_>>().join(", "))
     };
-    let (_, section) = include_str!("../../../../../docs/rocketmq-migration.md").split_once("\n## Settings\n").unwrap();
+    let (_, section) =
+        include_str!("../../../../../docs/reference/rocketmq-migration.md").split_once("\n## Settings\n").unwrap();
     let listed: Vec<&str> = section.lines().filter(|line| line.starts_with("| `")).collect();
     assert_eq!(listed, rows().map(line).collect::<Vec<_>>());
 }
