@@ -56,7 +56,7 @@ def main() -> int:
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument("--original", action="store_true", help="run on the server that Conclave replaces")
     modes.add_argument("--memory", metavar="SIZE", help="set limits.memory_bytes, for example to 1GiB")
-    modes.add_argument("--page", action="store_true", help="run nothing, and write the last results to docs/systems.md")
+    modes.add_argument("--page", action="store_true", help="run nothing, and write the last results to docs/systems.md and its reference")
     arguments = parser.parse_args()
     if unknown := [name for name in arguments.names if name not in names]:
         parser.error(f"unknown system {unknown[0]}: choose from {', '.join(names)}")

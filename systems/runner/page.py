@@ -1,17 +1,19 @@
-"""The generated tables of `docs/systems.md`, from the results of trials and from the pins of the other suites."""
+"""The generated parts of `docs/systems.md` and of its reference, from the results of trials and from the pins of the other suites."""
 
 import json
 import re
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from .coordinators import ORIGINALS
 from .isolated import DEFAULT, LAST_STEP, ORIGINAL, TESTS, Result, load, names
+from .trial import System
 
 SYSTEMS = TESTS.parent
 ROOT = SYSTEMS.parent
 PAGE = ROOT / "docs/systems.md"
+REFERENCE = ROOT / "docs/reference/systems.md"
 
 # The results on the page, by system and variant. A new system so needs no run of the others.
 RESULTS = SYSTEMS / "results.json"
@@ -28,7 +30,7 @@ HEADINGS = {
 
 
 def update(runs: Path) -> None:
-    """Takes the results of the last runs, and writes the page."""
+    """Takes the results of the last runs, and writes both pages."""
     earlier = json.loads(RESULTS.read_text())
     results: dict[str, dict[str, Result]] = {name: earlier.get(name, {}) for name in names()}
     for name, variants in results.items():
@@ -37,8 +39,11 @@ def update(runs: Path) -> None:
             if file.exists():
                 variants[variant] = json.loads(file.read_text())
     RESULTS.write_text(json.dumps(results, indent=2, sort_keys=True) + "\n")
-    page = with_part(PAGE.read_text(), "trials", "\n\n".join(trials(protocol, results) for protocol in HEADINGS))
-    PAGE.write_text(with_part(page, "suites", suites()))
+    suites = tomllib.loads((SYSTEMS / "suites.toml").read_text())
+    page = with_part(PAGE.read_text(), "trials", "\n\n".join(verdicts(protocol, results) for protocol in HEADINGS))
+    PAGE.write_text(with_part(page, "suites", suite_results(suites)))
+    reference = with_part(REFERENCE.read_text(), "steps", "\n\n".join(steps(protocol, results) for protocol in HEADINGS))
+    REFERENCE.write_text(with_part(reference, "commands", suite_commands(suites)))
 
 
 def with_part(page: str, name: str, text: str) -> str:
@@ -51,21 +56,39 @@ def table(head: list[str], rows: Iterable[list[str]]) -> str:
     return "\n".join(f"| {' | '.join(cells)} |" for cells in [head, ["---"] * len(head), *rows])
 
 
-def trials(protocol: str, results: dict[str, dict[str, Result]]) -> str:
+def systems_of(protocol: str, results: dict[str, dict[str, Result]]) -> Iterator[tuple[str, System, dict[str, Result]]]:
+    """Yields the name of each system, its description, and the results of its present version."""
+    for name, of_system in results.items():
+        system, _ = load(name)
+        if system.protocol == protocol:
+            yield name, system, {variant: result for variant, result in of_system.items() if result["version"] == system.version}
+
+
+def verdicts(protocol: str, results: dict[str, dict[str, Result]]) -> str:
     original = ORIGINALS.get(protocol)
     variants = [variant for variant in VARIANTS if original or variant != ORIGINAL]
     rows = []
-    for name, of_system in results.items():
-        system, _ = load(name)
-        if system.protocol != protocol:
-            continue
-        current = {variant: result for variant, result in of_system.items() if result["version"] == system.version}
-        steps = [step for step in current[DEFAULT]["steps"] if step != LAST_STEP] if DEFAULT in current else []
-        verdicts = [verdict(current.get(variant)) for variant in variants]
-        settings = ", ".join(f"`{key} = {json.dumps(value)}`" for key, value in system.settings.items())
-        rows.append([f"[{system.title}](../systems/tests/{name}.py)", system.version, "; ".join(steps), *verdicts, settings or "none"])
-    head = ["system", "version", "steps", "Conclave", "with 1 GiB", *([original.title] if original else []), "settings"]
+    for _, system, current in systems_of(protocol, results):
+        link = f"[{system.title}](reference/systems.md#{anchor(system.title)})"
+        rows.append([link, system.version, *(verdict(current.get(variant)) for variant in variants)])
+    head = ["system", "version", "Conclave", "with 1 GiB", *([original.title] if original else [])]
     return f"## {HEADINGS[protocol]}\n\n{table(head, rows)}"
+
+
+def steps(protocol: str, results: dict[str, dict[str, Result]]) -> str:
+    parts = [f"## {HEADINGS[protocol]}"]
+    for name, system, current in systems_of(protocol, results):
+        settings = ", ".join(f"`{key} = {json.dumps(value)}`" for key, value in system.settings.items())
+        source = f"Source: [`{name}.py`](../../systems/tests/{name}.py)."
+        parts += [f"### {system.title}", f"{source} The run sets {settings}." if settings else source]
+        if DEFAULT in current:
+            done = [step for step in current[DEFAULT]["steps"] if step != LAST_STEP]
+            parts.append("\n".join(f"{number}. {step}" for number, step in enumerate(done, 1)))
+    return "\n\n".join(parts)
+
+
+def anchor(heading: str) -> str:
+    return re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-")
 
 
 def verdict(result: Result | None) -> str:
@@ -76,12 +99,16 @@ def verdict(result: Result | None) -> str:
     return f"**fails** at: {result['steps'][-1]}" if result["steps"] else "**fails** to start"
 
 
-def suites() -> str:
+def suite_results(suites: dict[str, dict[str, str]]) -> str:
     pins = "".join(file.read_text() for file in sorted((ROOT / "xtask/src/pinned").glob("*.rs")))
     rows = []
-    for system, suite in tomllib.loads((SYSTEMS / "suites.toml").read_text()).items():
+    for system, suite in suites.items():
         versions = set(re.findall(rf'(?:{suite["pin"]})[=@",( ]+(\d+(?:\.\d+)*)', pins))
         if not versions:
             raise ValueError(f"suites.toml: xtask/src/pinned has no version behind {suite['pin']}")
-        rows.append([system, ", ".join(sorted(versions)), suite["tried"], f"`cargo xtask {suite['command']}`"])
-    return table(["system", "versions", "tried", "command"], rows)
+        rows.append([system, ", ".join(sorted(versions)), suite["tried"]])
+    return table(["system", "versions", "result"], rows)
+
+
+def suite_commands(suites: dict[str, dict[str, str]]) -> str:
+    return table(["system", "command"], ([system, f"`cargo xtask {suite['command']}`"] for system, suite in suites.items()))

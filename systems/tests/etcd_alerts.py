@@ -123,25 +123,25 @@ def slow_servers(trial, prometheus):
 
 
 def dead_servers(trial, prometheus):
-    trial.step("for a killed leader")
+    trial.step("alerts fire for a killed leader")
     trial.kill_leader()
     prometheus.expect("etcdMembersDown")
 
-    trial.step("for a lost quorum and failed writes")
+    trial.step("alerts fire for a lost quorum and failed writes")
     trial.kill_server(trial.coordinator.leader())
     prometheus.expect("etcdInsufficientMembers", "etcdNoLeader")
     survivor = trial.addresses[trial.coordinator.running()[0]]
     with ThreadPoolExecutor(100) as pool:
         prometheus.expect("etcdHighNumberOfFailedProposals", FAILED_CALLS, work=lambda: list(pool.map(put, [survivor] * 100)))
 
-    trial.step("for repeated elections")
+    trial.step("alerts fire for repeated elections")
     prometheus.expect(ELECTIONS, work=trial.kill_leader)
     trial.restart_servers()
     prometheus.expect_quiet()
 
 
 def full_quota(trial, prometheus):
-    trial.step("for a full quota, which is small for this purpose")
+    trial.step("alerts fire for a full quota, which is small for this purpose")
     trial.expected_limits.add("etcd.quota_bytes")
     prometheus.tolerate(FAILED_CALLS)
     errors = (put(trial.addresses[0], b"large%d" % number, bytes(40_000)) for number in range(1000))

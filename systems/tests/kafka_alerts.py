@@ -58,7 +58,7 @@ def no_fault(trial, prometheus, client):
     trial.step("no alert fires without brokers")
     prometheus.expect_quiet()
 
-    trial.step("or while records are written")
+    trial.step("no alert fires while records are written")
     # A broker is fenced until it has started.
     prometheus.tolerate("FencedBrokers")
     brokers = [start_broker(trial, number) for number in (1, 2)]
@@ -69,7 +69,7 @@ def no_fault(trial, prometheus, client):
         client.ask("create before")
         client.ask("send before kept")
 
-    trial.step("or when the coordinator's leader is killed")
+    trial.step("no alert fires when the coordinator's leader is killed")
     trial.kill_leader()
     client.ask("create after")
     client.ask("send after kept")
@@ -86,13 +86,13 @@ def dead_brokers(trial, prometheus, client, brokers):
     prometheus.expect("FencedBrokers", "LeaderImbalance")
     client.ask("send after lost")
 
-    trial.step("for offline partitions")
+    trial.step("alerts fire for offline partitions")
     brokers[1].kill()
     brokers[0].start()
     brokers[0].expect(STARTED)
     prometheus.expect("OfflinePartitions")
 
-    trial.step("for an unclean election that loses a record")
+    trial.step("alerts fire for an unclean election that loses a record")
     for topic in "before", "after":
         client.ask(f"elect {topic}")
         assert client.ask(f"read {topic}") == "kept"
@@ -104,21 +104,21 @@ def dead_brokers(trial, prometheus, client, brokers):
 
 
 def failing_members(trial, prometheus, broker):
-    trial.step("for a heartbeat that waits for stalled disks")
+    trial.step("alerts fire for a heartbeat that waits for stalled disks")
     prometheus.tolerate("NoActiveController", "MetadataLag", "FencedBrokers")
     with slow_calls(trial.coordinator.servers, SYNCS, 10_000):
         # Only a heartbeat that changes the broker's state needs a commit.
         os.kill(broker.pid, signal.SIGTERM)
         prometheus.expect("HeartbeatTimeouts")
 
-    trial.step("for a lost quorum")
+    trial.step("alerts fire for a lost quorum")
     # The other broker's session can end meanwhile.
     prometheus.tolerate("LeaderImbalance", "OfflinePartitions")
     trial.kill_leader()
     trial.kill_server(trial.coordinator.leader())
     prometheus.expect("NoActiveController", "MetadataLag")
 
-    trial.step("for repeated elections")
+    trial.step("alerts fire for repeated elections")
     trial.restart_servers()
     hand_over = [os.environ["CONCLAVE_BINARY"], "member", "lead", "--admin", ADMINS[0]]
     prometheus.expect("ControllerChanges", work=lambda: call(*hand_over, f"m{(trial.coordinator.leader() + 1) % 3 + 1}"))
@@ -135,7 +135,7 @@ def diverged_member(trial, prometheus):
         assert error.code == 404, error
         print("          MetadataErrors is not tested: that needs CONCLAVE_PROFILE=dev")
         return
-    trial.step("for a member whose state differs")
+    trial.step("alerts fire for a member whose state differs")
     configurations = f"http://{address('nacos', trial.coordinator.leader())}/nacos/v1/cs/configs"
     prometheus.expect("MetadataErrors", work=lambda: http(configurations, f"dataId=any&group=any&content={time.time()}"), instance=follower)
 
