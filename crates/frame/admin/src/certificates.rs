@@ -45,7 +45,7 @@ fn is_expiring(period: &ValidityPeriod, now_seconds: u64) -> bool {
 
 pub(crate) fn expiring(report: &Report) -> Problem {
     let text = "certificates that have expired or expire soon";
-    let mut problem = Problem::warning("certificates_expiring", text, "Renew them: see docs/security.md.");
+    let mut problem = Problem::warning("certificates_expiring", text, "Renew them: see docs/certificates.md.");
     for key in report.host.iter().flat_map(|host| &host.expiring_certificates) {
         problem.add(|| key.clone());
     }

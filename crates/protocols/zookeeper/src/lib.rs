@@ -15,7 +15,7 @@
 //! A session is a lease of the member's, a zxid is a revision of its state. It may not know of another protocol, of
 //! the consensus below. Only `front_end`, `auth`, `translate` and `migration` use files.
 //!
-//! `docs/zookeeper.md` lists the differences to the real server, and `tests/checklist.md` the features with their tests.
+//! `docs/reference/zookeeper.md` lists the differences to the real server, and `tests/checklist.md` the features with their tests.
 
 mod auth;
 mod browser;

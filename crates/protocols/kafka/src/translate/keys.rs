@@ -1,6 +1,6 @@
 //! The settings of Kafka's `server.properties`, each with what it is here, or why it is nothing. Knows no value.
 //!
-//! `docs/kafka-migration.md` has the same table.
+//! `docs/reference/kafka-migration.md` has the same table.
 
 /// How a setting of theirs is translated.
 #[derive(Clone, Copy)]

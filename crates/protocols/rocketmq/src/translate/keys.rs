@@ -1,5 +1,5 @@
 //! The settings of RocketMQ's name server and controller, each with what it is here, or why it is nothing. Knows no value.
-//! `docs/rocketmq-migration.md` has the same table.
+//! `docs/reference/rocketmq-migration.md` has the same table.
 
 /// How a setting of theirs is translated.
 #[derive(Clone, Copy)]

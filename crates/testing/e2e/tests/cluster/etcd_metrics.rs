@@ -7,7 +7,7 @@ use conclave_e2e::ensemble::Ensemble;
 use etcd_client::{AlarmAction, AlarmType, Client, GetOptions, WatchOptions};
 use test_kit::wait_until;
 
-/// All names of the reference but those that `docs/etcd.md` says there is nothing behind.
+/// All names of the reference but those that `docs/reference/etcd.md` says there is nothing behind.
 const NAMES: [&str; 93] = [
     "etcd_cluster_version",
     "etcd_debugging_auth_revision",

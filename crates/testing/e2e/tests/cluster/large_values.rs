@@ -6,7 +6,7 @@ use etcd_client::{Client, GetOptions, KvClient, PutOptions, WatchOptions};
 
 use crate::storage::{text, well};
 
-/// The limits that docs/etcd.md names, a snapshot for each large value, and time for a busy machine.
+/// The limits that docs/reference/etcd.md names, a snapshot for each large value, and time for a busy machine.
 const SETTINGS: [&str; 7] = [
     "etcd.max_request_bytes=50MiB",
     "limits.request_bytes=51MiB",

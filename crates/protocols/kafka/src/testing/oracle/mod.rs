@@ -32,7 +32,7 @@ const UNEXPECTED: i16 = -1;
 /// After such an error, Kafka's controller reads its log again as a new leader.
 pub const RESIGNED: &str = "Kafka's own controller fails";
 
-/// A difference on purpose, which `docs/kafka.md` lists. The partitions of both sides differ from then on.
+/// A difference on purpose, which `docs/reference/kafka.md` lists. The partitions of both sides differ from then on.
 const KEEPS_REMOVED: &str = "a removed replica stays eligible as leader";
 
 /// Errors on the way to a side end the comparison.

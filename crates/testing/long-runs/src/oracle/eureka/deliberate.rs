@@ -1,4 +1,4 @@
-//! The differences to the real server that are intended, each with its reason. `docs/eureka.md` has them too.
+//! The differences to the real server that are intended, each with its reason. `docs/reference/eureka.md` has them too.
 
 use super::answer::{Difference, STATUS};
 use super::random::COMMAND;

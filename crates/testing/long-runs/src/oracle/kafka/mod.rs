@@ -1,5 +1,5 @@
 //! `cargo xtask oracle kafka`: random cases on Kafka's own controller and on the decisions of Conclave, until the requests are done or
-//! the sides differ. `docs/kafka.md` lists the differences on purpose.
+//! the sides differ. `docs/reference/kafka.md` lists the differences on purpose.
 
 mod controller;
 

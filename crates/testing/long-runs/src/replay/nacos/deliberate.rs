@@ -1,4 +1,4 @@
-//! The differences to the real server that are intended, each with the reason why it hurts no client. `docs/nacos.md` has them too.
+//! The differences to the real server that are intended, each with the reason why it hurts no client. `docs/reference/nacos.md` has them too.
 
 use anyhow::Context as _;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Simulated workers with disks, which follow the rules in `docs/placement.md`. They check that each shard has at most
+//! Simulated workers with disks, which follow the rules in `docs/placement-protocol.md`. They check that each shard has at most
 //! one primary, and that a new primary has all acknowledged writes.
 
 use std::collections::{BTreeMap, BTreeSet};
