@@ -17,6 +17,7 @@ mod oracle;
 mod replay;
 mod screenshots;
 mod storm;
+mod train;
 mod upgrade;
 mod wait;
 
@@ -61,6 +62,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("storm etcd", || storm::etcd::main().report()),
     ("storm kafka", || storm::kafka::main().report()),
     ("storm zookeeper", || storm::zookeeper::main().report()),
+    ("train", || train::main().report()),
     ("upgrade", || upgrade::main().report()),
 ];
 

@@ -50,6 +50,14 @@ pub(crate) fn main() -> anyhow::Result<()> {
     ensemble.stop()
 }
 
+/// Asks a member for routes, and measures nothing. See [`crate::train`].
+pub(crate) fn train(ensemble: &Ensemble, round: Duration) -> anyhow::Result<()> {
+    let member = ensemble.member("m1");
+    let (mut broker, unregister) = register(&member.rocketmq)?;
+    routes(&member.rocketmq, member.pid, round)?;
+    ask(&mut broker, &unregister).map(drop)
+}
+
 /// The median seconds to a new master after the old one is killed, and after it is stopped.
 fn failovers(folder: &Path, name_servers: &str, controllers: &str, asked: &str) -> anyhow::Result<Vec<f64>> {
     let mut set = BrokerSet::start(folder, name_servers, controllers)?;

@@ -34,6 +34,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::binary;
+use conclave_e2e::ensemble::Ensemble;
 
 use crate::command_line::{numbers, say};
 use lines::{Cluster, LINES, Line, Measured, Protocol, QUICK_LINES};
@@ -152,6 +153,19 @@ pub(crate) async fn main() -> anyhow::Result<()> {
         table.print(old.is_some())?;
     }
     outcome
+}
+
+/// Sends the load of each line for three members on loopback, and measures nothing. See [`crate::train`].
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn train(ensemble: &Ensemble, protocol: Protocol, round: Duration) -> anyhow::Result<()> {
+    let side = Side::borrowing("Conclave", ensemble, protocol).await?;
+    for (title, cluster, measured) in LINES {
+        let has_clients = !matches!(measured, Measured::Memory { .. });
+        if has_clients && cluster == Cluster::USUAL && measured.protocol() == protocol {
+            side.clients(measured).await?.run(0, round).await.context(title)?;
+        }
+    }
+    Ok(())
 }
 
 /// Measures each line once, on new clusters. The side at the place `first` starts first and has the first round.

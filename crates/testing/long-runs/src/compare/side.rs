@@ -57,15 +57,23 @@ impl Side {
 
     /// Running members of Conclave.
     pub(crate) async fn of(title: &'static str, ensemble: Ensemble, protocol: Protocol) -> anyhow::Result<Side> {
+        let side = Side::borrowing(title, &ensemble, protocol).await?;
+        Ok(Side { _members: Box::new(ensemble), ..side })
+    }
+
+    /// The same, but the members keep running when the side is dropped.
+    pub(crate) async fn borrowing(
+        title: &'static str,
+        ensemble: &Ensemble,
+        protocol: Protocol,
+    ) -> anyhow::Result<Side> {
         let members = ensemble.members().iter();
         let addresses = match protocol {
             Protocol::Etcd => ensemble.etcd(),
             Protocol::ZooKeeper => members.clone().map(|member| member.zookeeper.clone()).collect(),
         };
         let processes = members.map(|member| member.pid).collect();
-        Side { title, addresses, processes, warm_up: Duration::ZERO, _members: Box::new(ensemble) }
-            .prepared(protocol)
-            .await
+        Side { title, addresses, processes, warm_up: Duration::ZERO, _members: Box::new(()) }.prepared(protocol).await
     }
 
     /// The real servers of a protocol.

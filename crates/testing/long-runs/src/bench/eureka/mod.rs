@@ -77,6 +77,18 @@ pub(crate) fn main() -> anyhow::Result<()> {
     ensemble.stop()
 }
 
+/// Sends each load, and measures nothing. See [`crate::train`].
+pub(crate) fn train(ensemble: &Ensemble, round: Duration) -> anyhow::Result<()> {
+    const INSTANCES: usize = 2000;
+    let mut side = Side::new(ensemble.members().iter().map(|member| (member.eureka.clone(), member.pid)))?;
+    side.grow(INSTANCES)?;
+    for load in Load::ALL {
+        side.keep_alive()?;
+        load::measure(&side, load, round)?;
+    }
+    Ok(())
+}
+
 /// Gives all loads to the real server in turns, so that Java compiles their code.
 fn warm_up_until(sides: &mut Sides, is_done: impl Fn(&Sides) -> anyhow::Result<bool>) -> anyhow::Result<()> {
     let begin = Instant::now();

@@ -30,6 +30,11 @@ pub(crate) struct Side {
 }
 
 impl Side {
+    fn of_members(ensemble: &Ensemble) -> Side {
+        let (addresses, processes) = ensemble.members().iter().map(|member| (member.nacos.clone(), member.pid)).unzip();
+        Side { addresses, processes }
+    }
+
     /// The address for the client with this number. Clients spread evenly.
     fn address(&self, client: usize) -> &str {
         &self.addresses[client % self.addresses.len()]
@@ -46,18 +51,16 @@ pub(crate) fn main() -> anyhow::Result<()> {
 
     let runtime = Runtime::new()?;
     let ensemble = Ensemble::start_as_shipped(3, &[])?;
-    let members = ensemble.members().iter();
-    let (addresses, processes) = members.map(|member| (member.nacos.clone(), member.pid)).unzip();
     let rnacos = Rnacos::start(None)?;
     let sides = [
-        Side { addresses, processes },
+        Side::of_members(&ensemble),
         Side { addresses: vec![rnacos.address.clone()], processes: vec![rnacos.process.number()] },
     ];
     let leader = &ensemble.member(&ensemble.leader_known_by("m1")?).admin;
     let entries = || admin::status(leader)?["commit"].as_u64().context("the status has no commit");
 
     say("| | Conclave, three members | rnacos, one server | ratio |\n|---|---|---|---|")?;
-    for load in [Load::Beats, Load::ConfigQueries, Load::ServiceQueries] {
+    for load in Load::ALL {
         sides.iter().try_for_each(|side| rates::prepare(side, load))?;
         let before = entries()?;
         let figures = medians(ROUNDS, |side| rates::measure(&runtime, &sides[side], load, ROUND))?;
@@ -84,6 +87,19 @@ pub(crate) fn main() -> anyhow::Result<()> {
         " MB",
         sizes[1] / sizes[0],
     )
+}
+
+/// Sends each load, and measures nothing. See [`crate::train`].
+pub(crate) fn train(ensemble: &Ensemble, round: Duration) -> anyhow::Result<()> {
+    const LISTENERS: usize = 500;
+    const INSTANCES: usize = 5000;
+    let runtime = Runtime::new()?;
+    let side = Side::of_members(ensemble);
+    for load in Load::ALL {
+        rates::prepare(&side, load)?;
+        rates::measure(&runtime, &side, load, round)?;
+    }
+    runtime.block_on(scale::measure(&side, LISTENERS, INSTANCES)).map(drop)
 }
 
 /// Prints the figures of both sides. A ratio above 1 means that Conclave is faster or smaller.

@@ -30,6 +30,8 @@ pub(crate) enum Load {
 }
 
 impl Load {
+    pub(crate) const ALL: [Load; 3] = [Load::Beats, Load::ConfigQueries, Load::ServiceQueries];
+
     pub(crate) fn title(self) -> &'static str {
         match self {
             Load::Beats => "HTTP beats",

@@ -46,6 +46,11 @@ impl Cluster {
         Ok(Cluster { ensemble, leader })
     }
 
+    /// Stops the members cleanly.
+    pub(crate) fn stop(self) -> anyhow::Result<()> {
+        self.ensemble.stop()
+    }
+
     pub(crate) fn kafka_cluster_id(&self) -> anyhow::Result<&str> {
         self.ensemble.fact("kafka_cluster_id")
     }

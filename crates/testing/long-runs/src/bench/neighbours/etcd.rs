@@ -58,6 +58,12 @@ impl Etcd {
         self.runtime.block_on(fill(&self.address, Fill { keys, value: 16 }))
     }
 
+    /// Reads the first keys of [`Etcd::fill`], as Kubernetes reads a page of a list.
+    pub(crate) fn list_filled(&mut self) -> anyhow::Result<()> {
+        let page = GetOptions::new().with_prefix().with_limit(500);
+        self.call(async |client| client.get(FILLED.0, Some(page)).await).map(drop)
+    }
+
     /// Deletes all keys of [`Etcd::fill`] by one request, and returns their number.
     pub(crate) fn delete_filled(&mut self) -> anyhow::Result<usize> {
         let answer =

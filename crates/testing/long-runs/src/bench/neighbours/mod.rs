@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`waits`], [`loads`], [`placement`], [`quiet`] | the table of waits: its rows, and the clients beside them |
 //! | [`memory`] | the table of `bench neighbours memory` |
+//! | [`training`] | the same clients and loads, for profile-guided optimisation |
 //! | [`cluster`] | members, and a cap on their memory |
 //! | [`etcd`], [`zookeeper`], [`kafka`], [`rocketmq`], [`registries`], [`redis`] | the requests of each protocol |
 
@@ -17,6 +18,7 @@ mod quiet;
 mod redis;
 mod registries;
 pub(crate) mod rocketmq;
+pub(crate) mod training;
 mod waits;
 pub(super) mod zookeeper;
 

@@ -21,7 +21,7 @@ const LAG: Duration = Duration::from_secs(1);
 
 type Connect = fn(&Cluster) -> anyhow::Result<(Write, Renew)>;
 
-const PROTOCOLS: [(&str, Connect); 7] = [
+pub(super) const PROTOCOLS: [(&str, Connect); 7] = [
     ("etcd", etcd::quiet),
     ("zookeeper", zookeeper::quiet),
     ("kafka", kafka::quiet),
@@ -31,7 +31,7 @@ const PROTOCOLS: [(&str, Connect); 7] = [
     ("redis", redis::quiet),
 ];
 
-type Prepare = for<'a> fn(&'a Cluster, Scale) -> anyhow::Result<Load<'a>>;
+pub(super) type Prepare = for<'a> fn(&'a Cluster, Scale) -> anyhow::Result<Load<'a>>;
 
 /// The row whose members may open few files.
 const IDLE_CONNECTIONS: &str = "idle-connections";

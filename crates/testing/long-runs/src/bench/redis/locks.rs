@@ -16,6 +16,7 @@ use super::report::{cell, head, row};
 use crate::bench::rounds::{per_second, side_by_side};
 
 const ROUND: Duration = Duration::from_secs(1);
+const CLIENTS: [(usize, &str); 2] = [(1, "1 client"), (30, "30 clients")];
 /// Only the holder may release a lock.
 const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
@@ -96,17 +97,22 @@ pub(crate) fn compare(rounds: usize) -> anyhow::Result<()> {
     }
 
     head(&sides.iter().map(|side| side.title).collect::<Vec<_>>())?;
-    for (clients, title) in [(1, "1 client"), (30, "30 clients")] {
+    for (clients, title) in CLIENTS {
         let mut figures = vec![Vec::new(); sides.len()];
         for _ in 0..rounds {
             for (side, figures) in sides.iter().zip(&mut figures) {
-                figures.push(measure(side, clients)?);
+                figures.push(measure(side, clients, ROUND)?);
             }
         }
         report(title, &figures)?;
     }
     old.map_or(Ok(()), Ensemble::stop)?;
     ensemble.stop()
+}
+
+pub(super) fn train(ensemble: &Ensemble, round: Duration) -> anyhow::Result<()> {
+    let side = Side::of_ensemble("Conclave", ensemble)?;
+    CLIENTS.into_iter().try_for_each(|(clients, _)| measure(&side, clients, round).map(drop))
 }
 
 /// Prints the rates of all sides, and the ratio of the first side to each other side. A ratio pairs the rates of one round.
@@ -126,7 +132,7 @@ fn report(title: &str, figures: &[Vec<[f64; 2]>]) -> anyhow::Result<()> {
 }
 
 /// Returns the pairs of lock and unlock per second, and per second of the side's CPU time.
-fn measure(side: &Side, clients: usize) -> anyhow::Result<[f64; 2]> {
+fn measure(side: &Side, clients: usize, round: Duration) -> anyhow::Result<[f64; 2]> {
     let taken = Reply::Status("OK".to_owned());
     let released = Reply::Integer(1);
     let mut holders = (0..clients).map(|_| Holder::connect(side)).collect::<anyhow::Result<Vec<_>>>()?;
@@ -139,7 +145,7 @@ fn measure(side: &Side, clients: usize) -> anyhow::Result<[f64; 2]> {
         let counts = side_by_side(holders.iter_mut().enumerate(), |(number, holder)| {
             let key = format!("lock-{number}");
             let mut count = 0_usize;
-            while began.elapsed() < ROUND {
+            while began.elapsed() < round {
                 let token = format!("{count:032}");
                 holder.call(&["SET", &key, &token, "NX", "PX", "30000"], &taken)?;
                 holder.call(&["EVALSHA", script, "1", &key, &token], &released)?;

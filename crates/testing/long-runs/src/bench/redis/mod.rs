@@ -8,7 +8,10 @@ mod scale;
 mod small_servers;
 mod trial;
 
-use conclave_e2e::redis::{Server, debian_server};
+use std::time::{Duration, Instant};
+
+use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::redis::{Client, ReplicaSet, Server, debian_server, master_address};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::command_line::{numbers, say};
@@ -33,4 +36,20 @@ pub(crate) fn main() -> anyhow::Result<()> {
         scale::measure(usize::try_from(sets)?, &mut targets)?;
     }
     targets.conclude()
+}
+
+/// Takes locks and asks for masters while the leader polls real servers, and measures nothing. See [`crate::train`].
+pub(crate) fn train(ensemble: &Ensemble, round: Duration) -> anyhow::Result<()> {
+    const SETS: usize = 3;
+    let sentinel = &ensemble.member("m1").sentinel;
+    let start = |number| ReplicaSet::start(&debian_server(), &format!("set-{number}"), 1);
+    let sets = (0..SETS).map(start).collect::<anyhow::Result<Vec<_>>>()?;
+    sets.iter().try_for_each(|set| set.monitor(sentinel))?;
+    locks::train(ensemble, round)?;
+    let mut client = Client::connect(sentinel)?;
+    let begin = Instant::now();
+    for set in sets.iter().cycle().take_while(|_| begin.elapsed() < round) {
+        master_address(&mut client, &set.name)?;
+    }
+    Ok(())
 }
