@@ -148,7 +148,7 @@ fn shown(command: &Command) -> String {
 fn tools_of(program: &str) -> &'static [Tool] {
     match program {
         "bench ranges" => &[Tool::Etcd],
-        "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
+        "bench redis" | "replay sentinel" | "train" | "upgrade" => &[Tool::Redis],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
         "chart" | "kubernetes" => &[Tool::Utilities],
         "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],
@@ -213,8 +213,12 @@ pub(crate) fn replay(root: &Path, protocol: &str, folder: Option<PathBuf>) -> an
 
 /// The command of a long run, such as `oracle etcd`. Its program and the server are built, and its tools installed.
 fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
+    with_server(root, program, std::env::var_os("CONCLAVE_BINARY").map(PathBuf::from))
+}
+
+/// The same with a server that is built already, if one is given.
+pub(crate) fn with_server(root: &Path, program: &str, server: Option<PathBuf>) -> anyhow::Result<Command> {
     [Tool::Protoc].iter().chain(tools_of(program)).try_for_each(|tool| tool.install(root))?;
-    let server = std::env::var_os("CONCLAVE_BINARY").map(PathBuf::from);
     let usual = profile_of(program, server.is_some());
     let profile = std::env::var(PROFILE).unwrap_or_else(|_| usual.to_owned());
     if profile == "test" {

@@ -5,6 +5,7 @@ mod debian;
 mod image;
 mod licences;
 mod program;
+mod training;
 mod trial;
 
 use std::fs;
@@ -32,7 +33,7 @@ const CHECKSUMS: &str = "SHA256SUMS";
 #[derive(Subcommand)]
 pub(crate) enum Package {
     /// Build all files of a release for amd64 and arm64, with the Helm chart and checksums, in `target/package/release`
-    Release,
+    Release(Optimisation),
     /// Build an archive with a static program for every Linux; with musl if Rust has that target for this machine, else with glibc
     Static(Choice),
     /// Build a Debian package with the static program
@@ -54,6 +55,15 @@ pub(crate) struct Choice {
     /// The architecture; by default that of this machine
     #[arg(long = "arch", value_name = "ARCH", value_enum, default_value_t = Architecture::NATIVE)]
     architecture: Architecture,
+    #[command(flatten)]
+    optimisation: Optimisation,
+}
+
+#[derive(Args, Clone, Copy)]
+pub(crate) struct Optimisation {
+    /// Build once instead of twice, without profile-guided optimisation; the program is slower and larger
+    #[arg(long)]
+    without_training: bool,
 }
 
 /// Makes files in [`RELEASE`] from a program.
@@ -61,7 +71,7 @@ type Packer = fn(&Staging, &Program) -> anyhow::Result<()>;
 
 pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     match package {
-        Package::Release => release(&Staging::new(root)?)?,
+        Package::Release(optimisation) => release(&Staging::new(root)?, *optimisation)?,
         Package::Static(choice) => one(&Staging::new(root)?, choice, archive)?,
         Package::Deb(choice) => one(&Staging::new(root)?, choice, debian::pack)?,
         Package::Image(choice) => one(&Staging::new(root)?, choice, image::pack)?,
@@ -71,8 +81,8 @@ pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn release(staging: &Staging) -> anyhow::Result<()> {
-    let programs = program::build(staging, &Architecture::ALL)?;
+fn release(staging: &Staging, optimisation: Optimisation) -> anyhow::Result<()> {
+    let programs = program::build(staging, &Architecture::ALL, optimisation)?;
     empty_folder(&staging.root.join(RELEASE))?;
     for program in &programs {
         for pack in [archive, debian::pack, image::pack] {
@@ -84,7 +94,8 @@ fn release(staging: &Staging) -> anyhow::Result<()> {
 }
 
 fn one(staging: &Staging, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
-    program::build(staging, &[choice.architecture])?.iter().try_for_each(|program| pack(staging, program))?;
+    let programs = program::build(staging, &[choice.architecture], choice.optimisation)?;
+    programs.iter().try_for_each(|program| pack(staging, program))?;
     finish(&staging.root.join(RELEASE))
 }
 

@@ -9,7 +9,7 @@ use std::{env, fmt, fs, thread};
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 
-use super::{Staging, WORK, licences, output};
+use super::{Optimisation, Staging, WORK, licences, output, training};
 use crate::cargo::{WITH_S3, WITH_SYMBOLS};
 use crate::long::must_succeed;
 use crate::machine::require_packages;
@@ -128,8 +128,20 @@ impl Toolchain {
         Command::new(self.architecture.tool("gcc"))
     }
 
-    /// Builds the program, and returns its path.
-    fn compile(&self, staging: &Staging) -> anyhow::Result<PathBuf> {
+    /// Builds the program, and returns its path. Only a program for this machine is trained: an emulator would distort the loads.
+    fn optimise(&self, staging: &Staging, optimisation: Optimisation) -> anyhow::Result<PathBuf> {
+        let name = self.architecture.to_string();
+        if optimisation.without_training || self.architecture != Architecture::NATIVE {
+            say(&format!("  {name}: building without profile-guided optimisation"));
+            return self.compile(staging, &name, &[]);
+        }
+        let merger = training::merger(staging.root, self.rustc())?;
+        let instrumented = self.compile(staging, "instrumented", &training::INSTRUMENTED)?;
+        self.compile(staging, &name, &[&training::train(staging.root, &merger, &instrumented)?])
+    }
+
+    /// Builds the program with these further flags in a folder of this name, and returns its path.
+    fn compile(&self, staging: &Staging, folder: &str, further_flags: &[&str]) -> anyhow::Result<PathBuf> {
         let Self { architecture, target, .. } = self;
         // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
         let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
@@ -138,6 +150,7 @@ impl Toolchain {
         let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")));
         flags.extend(home.map(|home| format!("--remap-path-prefix={home}=/cargo")));
         flags.push(format!("--remap-path-prefix={}=/conclave", staging.root.display()));
+        flags.extend(further_flags.iter().map(|&flag| flag.to_owned()));
         let mut build = cargo();
         build
             .args(["build", "--release", "--locked", "--package", "conclave", "--target", target])
@@ -147,8 +160,8 @@ impl Toolchain {
         if *architecture != Architecture::NATIVE {
             build.args(["--config", &format!("target.{target}.linker = '{}'", architecture.tool("gcc"))]);
         }
-        // Other release builds have no line numbers, and Cargo locks its folder. So each architecture has a folder of its own.
-        let folder = staging.root.join(WORK).join("build").join(architecture.to_string());
+        // Other release builds have no line numbers, and Cargo locks its folder. So each build has a folder of its own.
+        let folder = staging.root.join(WORK).join("build").join(folder);
         build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&folder);
         build.env("RUSTC", &self.rustc).env("SOURCE_DATE_EPOCH", staging.unix_seconds.to_string());
         must_succeed(build.current_dir(staging.root))?;
@@ -164,17 +177,22 @@ pub(super) struct Program {
 }
 
 /// Builds the programs at the same time, because the last step of a build uses one core.
-pub(super) fn build(staging: &Staging, architectures: &[Architecture]) -> anyhow::Result<Vec<Program>> {
+pub(super) fn build(
+    staging: &Staging,
+    architectures: &[Architecture],
+    optimisation: Optimisation,
+) -> anyhow::Result<Vec<Program>> {
     let toolchains: Vec<_> = architectures.iter().copied().map(Toolchain::find).collect::<anyhow::Result<_>>()?;
     thread::scope(|scope| {
-        let builds: Vec<_> = toolchains.iter().map(|tools| scope.spawn(move || prepare(staging, tools))).collect();
+        let builds: Vec<_> =
+            toolchains.iter().map(|tools| scope.spawn(move || prepare(staging, tools, optimisation))).collect();
         builds.into_iter().map(|build| build.join().expect("a build does not panic")).collect()
     })
 }
 
-fn prepare(staging: &Staging, toolchain: &Toolchain) -> anyhow::Result<Program> {
+fn prepare(staging: &Staging, toolchain: &Toolchain, optimisation: Optimisation) -> anyhow::Result<Program> {
     let architecture = toolchain.architecture;
-    let built = toolchain.compile(staging)?;
+    let built = toolchain.optimise(staging, optimisation)?;
     let headers = output(Command::new("readelf").args(["--program-headers", "--wide"]).arg(&built))?;
     check_headers(&headers, architecture)
         .with_context(|| format!("{}: unset RUSTFLAGS, which replaces the flags of this build", built.display()))?;

@@ -380,6 +380,18 @@ pub(crate) fn mdbook(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(conda(&folder(root).join("mdbook"), &["mdbook=0.5.2"])?.join("mdbook"))
 }
 
+/// The folder of Mermaid (MIT), which draws the diagrams of the manual's site. This build has no dependencies.
+pub(crate) fn mermaid(root: &Path) -> anyhow::Result<PathBuf> {
+    let folder = folder(root).join("mermaid");
+    npm(&folder, &["@mermaid-js/tiny@12.4.0"])?;
+    Ok(folder.join("node_modules/@mermaid-js/tiny"))
+}
+
+/// The program that merges the counts of a training. Their format belongs to one version of LLVM, so the compiler chooses it.
+pub(crate) fn llvm_profdata(root: &Path, version: &str) -> anyhow::Result<PathBuf> {
+    Ok(conda(&folder(root).join("llvm-tools"), &[&format!("llvm-tools={version}")])?.join("llvm-profdata"))
+}
+
 /// Installs these packages of conda-forge in a folder, and returns the folder with their programs.
 fn conda(folder: &Path, packages: &[&str]) -> anyhow::Result<PathBuf> {
     install_once(folder, &packages.join(" "), || {
