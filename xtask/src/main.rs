@@ -8,6 +8,7 @@ mod editor;
 mod example;
 mod git;
 mod guard;
+mod links;
 mod lint;
 mod long;
 mod machine;

@@ -8,7 +8,7 @@
 //! | [`manifest`] | that every dependency is named once, with its reason |
 //! | [`pages`] | that pages point at things that exist |
 //! | [`protocols`] | that tables by protocol name all protocols |
-//! | [`manual`] | that the manual lists each page once, stays short, and names tests only for developers |
+//! | [`manual`] | that the manual lists each page once, and names tests only for developers |
 //! | [`claims`] | that the tests that pages name exist |
 //! | [`invariants`] | that each invariant names an assert that exists, and a known bug or a test |
 //! | [`facts`] | that metrics, keys, errors and scripts on pages exist |

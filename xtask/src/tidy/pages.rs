@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::File;
+use crate::links;
 
 /// The headings of all pages as links name them, by the path of the page.
 pub(super) type Headings<'a> = BTreeMap<&'a str, Vec<String>>;
@@ -29,16 +30,11 @@ pub(super) fn check(file: &File, headings: &Headings<'_>, exists: impl Fn(&str) 
     if !file.path.ends_with(".md") {
         return Vec::new();
     }
-    let folder = file.path.rsplit_once('/').map_or("", |(folder, _)| folder);
     let mut findings = Vec::new();
     for (number, line) in (1..).zip(file.text.lines()) {
         for target in targets(line) {
             let (page, part) = target.split_once('#').unwrap_or((target, ""));
-            let path = match (page, folder) {
-                ("", _) => file.path.clone(),
-                (_, "") => page.to_owned(),
-                _ => format!("{folder}/{page}"),
-            };
+            let path = links::resolve(&file.path, page);
             let known = headings.get(path.as_str()).is_none_or(|known| known.iter().any(|heading| heading == part));
             if !exists(&path) || !(part.is_empty() || known) {
                 findings.push(format!("{}:{number}: the link to {target} leads nowhere", file.path));
@@ -50,11 +46,7 @@ pub(super) fn check(file: &File, headings: &Headings<'_>, exists: impl Fn(&str) 
 
 /// The places in this repository that a line of Markdown links to.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
-    line.split("](").skip(1).filter_map(|rest| {
-        let target = rest.split(')').next()?;
-        let outside = target.is_empty() || target.contains("://") || target.starts_with("mailto:");
-        (!outside).then_some(target)
-    })
+    line.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|target| links::is_local(target))
 }
 
 #[cfg(test)]
@@ -74,5 +66,13 @@ mod tests {
             "docs/page.md:3: the link to there.md#x leads nowhere",
         ];
         assert_eq!(findings, expected);
+    }
+
+    #[test]
+    fn headings_are_checked_from_another_folder_too() {
+        let file = |path: &str, text: &str| File { path: path.to_owned(), text: text.to_owned() };
+        let files = [file("docs/a/page.md", "[a](../b.md#one) [b](../b.md#two)\n"), file("docs/b.md", "## One\n")];
+        let findings = check(&files[0], &headings(&files), |_| true);
+        assert_eq!(findings, ["docs/a/page.md:1: the link to ../b.md#two leads nowhere"]);
     }
 }

@@ -10,8 +10,8 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context as _, ensure};
 
 use crate::long::must_succeed;
-use crate::pinned;
 use crate::screen::say;
+use crate::{links, pinned};
 
 /// Smart punctuation would turn `--option` into a dash, and the preprocessors would act on `{{#…}}`.
 const BOOK: &str = r#"[book]
@@ -22,28 +22,27 @@ create-missing = false
 use-default-preprocessors = false
 
 [output.html]
-additional-css = ["wide.css"]
+additional-css = ["style.css"]
+additional-js = ["diagrams.js"]
 input-404 = ""
 no-section-label = true
 smart-punctuation = false
 print.enable = false
 "#;
 
-/// Room for tables, and for 100 columns of text. The arrows at the sides would cover it, so they stand below the page.
-const STYLE: &str = "\
-:root { --content-max-width: 1000px; }
-.nav-wide-wrapper { display: none; }
-.nav-wrapper { display: block; }
-table { margin-left: 0; }
-table td, table thead th { padding: 3px 10px; }
-";
+/// The files of Mermaid's package, and their names on the site.
+const MERMAID: [(&str, &str); 3] = [
+    ("dist/mermaid.tiny.js", "mermaid.js"),
+    ("LICENSE", "LICENSE.txt"),
+    ("THIRD_PARTY_NOTICES", "THIRD_PARTY_NOTICES.txt"),
+];
 
 /// A page in the list of `docs/README.md`.
 pub(crate) struct Entry<'a> {
     /// The heading above it.
     pub(crate) part: &'a str,
     title: &'a str,
-    /// The name of its file.
+    /// The path of its file, from `docs`.
     pub(crate) page: &'a str,
 }
 
@@ -67,19 +66,29 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
         fs::remove_dir_all(&book)?;
     }
     let mut linked = BTreeSet::new();
-    for entry in fs::read_dir(root.join("docs"))? {
-        let (path, name) = entry.map(|entry| (entry.path(), entry.file_name()))?;
-        let mut content = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        if path.extension().is_some_and(|kind| kind == "md") {
-            content = for_site(&String::from_utf8(content)?, &mut linked).into_bytes();
+    for name in files_below(&root.join("docs"))? {
+        let path = format!("docs/{name}");
+        let mut content = fs::read(root.join(&path)).with_context(|| format!("cannot read {path}"))?;
+        if name.ends_with(".md") {
+            content = for_site(&path, &String::from_utf8(content)?, &mut linked).into_bytes();
         }
-        write(&book.join("src").join(if name == "README.md" { "index.md".into() } else { name }), &content)?;
+        write(&book.join("src").join(if name == "README.md" { "index.md" } else { &name }), &content)?;
+    }
+    let mermaid = pinned::mermaid(root)?;
+    for (file, name) in MERMAID {
+        write(&book.join("src/mermaid").join(name), &fs::read(mermaid.join(file))?)?;
     }
     for path in &linked {
         write(&book.join(format!("src/{}", copy_of(path))), &text_of(root, path)?)?;
     }
     let summary = summary(&contents(&fs::read_to_string(root.join("docs/README.md"))?));
-    for (name, text) in [("src/SUMMARY.md", summary.as_str()), ("book.toml", BOOK), ("wide.css", STYLE)] {
+    let files = [
+        ("src/SUMMARY.md", summary.as_str()),
+        ("book.toml", BOOK),
+        ("style.css", include_str!("style.css")),
+        ("diagrams.js", include_str!("diagrams.js")),
+    ];
+    for (name, text) in files {
         write(&book.join(name), text.as_bytes())?;
     }
     must_succeed(Command::new(pinned::mdbook(root)?).arg("build").arg(&book).arg("--dest-dir").arg(&site))?;
@@ -87,6 +96,21 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     ensure!(dead.is_empty(), "links of the site lead nowhere:\n{}", dead.join("\n"));
     say(&format!("The manual is in {}", site.join("index.html").display()));
     Ok(ExitCode::SUCCESS)
+}
+
+/// The paths of all files in a folder and its subfolders, from that folder.
+fn files_below(folder: &Path) -> anyhow::Result<Vec<String>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type()?.is_dir() {
+            files.extend(files_below(&entry.path())?.iter().map(|file| format!("{name}/{file}")));
+        } else {
+            files.push(name);
+        }
+    }
+    Ok(files)
 }
 
 fn write(path: &Path, content: &[u8]) -> anyhow::Result<()> {
@@ -106,7 +130,7 @@ fn summary(entries: &[Entry<'_>]) -> String {
 
 /// The place on the site for a path of the repository. Browsers show a file with this ending, and mdBook leaves it alone.
 fn copy_of(path: &str) -> String {
-    format!("repository/{}.txt", path.trim_end_matches('/').replace(".md", "-md"))
+    format!("repository/{}.txt", path.replace(".md", "-md"))
 }
 
 /// The content of a file, or the names in a folder.
@@ -120,7 +144,7 @@ fn text_of(root: &Path, path: &str) -> anyhow::Result<Vec<u8>> {
 }
 
 /// A page as mdBook gets it. Code stays as it is. The paths of the repository that it links to go to `linked`.
-fn for_site(page: &str, linked: &mut BTreeSet<String>) -> String {
+fn for_site(path: &str, page: &str, linked: &mut BTreeSet<String>) -> String {
     let mut text = String::new();
     let mut is_fenced = false;
     let mut is_code = false;
@@ -134,39 +158,47 @@ fn for_site(page: &str, linked: &mut BTreeSet<String>) -> String {
         }
         for piece in line.split_inclusive('`') {
             // A word such as <NAME> would vanish as a tag of HTML.
-            text += &if is_code { piece.to_owned() } else { with_links(piece, linked).replace('<', "&lt;") };
+            text += &if is_code { piece.to_owned() } else { with_links(path, piece, linked).replace('<', "&lt;") };
             is_code ^= piece.ends_with('`');
         }
     }
     text
 }
 
-fn with_links(prose: &str, linked: &mut BTreeSet<String>) -> String {
-    let prose = prose.replace("](README.md", "](index.md");
-    let mut pieces = prose.split("](../");
+fn with_links(page: &str, prose: &str, linked: &mut BTreeSet<String>) -> String {
+    let mut pieces = prose.split("](");
     let mut text = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
-        let (target, rest) = piece.split_once(')').unwrap_or((piece, ""));
-        let path = target.split_once('#').map_or(target, |(path, _)| path);
-        text += &format!("]({}){rest}", copy_of(path));
-        linked.insert(path.to_owned());
+        let (target, rest) = piece.split_at(piece.find(')').unwrap_or(piece.len()));
+        text += &format!("]({}{rest}", target_on_site(page, target, linked));
     }
     text
+}
+
+/// A link out of `docs` leads to a copy of its file, and one to the entrance leads to the site's index.
+fn target_on_site(page: &str, target: &str, linked: &mut BTreeSet<String>) -> String {
+    if !links::is_local(target) {
+        return target.to_owned();
+    }
+    let path = links::resolve(page, target.split_once('#').map_or(target, |(file, _)| file));
+    if path.starts_with("docs/") {
+        return target.replace("README.md", "index.md");
+    }
+    let to_site = "../".repeat(page.matches('/').count() - 1);
+    let copy = copy_of(&path);
+    linked.insert(path);
+    format!("{to_site}{copy}")
 }
 
 /// Links to files or headings that the site lacks. mdBook may name a heading in another way than `tidy` expects.
 fn dead_links(site: &Path) -> anyhow::Result<Vec<String>> {
     let mut dead = Vec::new();
-    for entry in fs::read_dir(site)? {
-        let name = entry?.file_name().to_string_lossy().into_owned();
-        if !name.ends_with(".html") {
-            continue;
-        }
+    for name in files_below(site)?.into_iter().filter(|name| name.ends_with(".html")) {
         let page = fs::read_to_string(site.join(&name))?;
         let targets = page.split("<a href=\"").skip(1).filter_map(|rest| rest.split('"').next());
         for target in targets.filter(|target| !target.contains(':')) {
             let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-            let found = fs::read(site.join(if file.is_empty() { name.as_str() } else { file }));
+            let found = fs::read(site.join(links::resolve(&name, file)));
             let has_heading =
                 |content: Vec<u8>| String::from_utf8_lossy(&content).contains(&format!(" id=\"{heading}\""));
             if !found.is_ok_and(|content| heading.is_empty() || has_heading(content)) {
@@ -195,8 +227,18 @@ mod tests {
         let page = format!("<NAME> [`a`](../a/b.rs), [c](../README.md#d), [e](README.md#f) {code}<END>\n");
         let links = "[`a`](repository/a/b.rs.txt), [c](repository/README-md.txt), [e](index.md#f)";
         let mut linked = BTreeSet::new();
-        assert_eq!(for_site(&page, &mut linked), format!("&lt;NAME> {links} {code}&lt;END>\n"));
+        assert_eq!(for_site("docs/page.md", &page, &mut linked), format!("&lt;NAME> {links} {code}&lt;END>\n"));
         assert_eq!(Vec::from_iter(linked), ["README.md", "a/b.rs"]);
+    }
+
+    #[test]
+    fn links_of_a_page_in_a_subfolder_start_there() {
+        let page = "[a](../../a/), [b](../b.md#c), [d](../README.md), [e](https://example.org/README.md)\n";
+        let expected =
+            "[a](../repository/a.txt), [b](../b.md#c), [d](../index.md), [e](https://example.org/README.md)\n";
+        let mut linked = BTreeSet::new();
+        assert_eq!(for_site("docs/tutorials/page.md", page, &mut linked), expected);
+        assert_eq!(Vec::from_iter(linked), ["a"]);
     }
 
     #[test]
@@ -205,6 +247,7 @@ mod tests {
         let targets = ["#here", "#gone", "a.html#here", "b.html", "https://example.org"];
         let links: String = targets.map(|target| format!("<a href=\"{target}\">")).concat();
         fs::write(site.path().join("a.html"), format!("<h2 id=\"here\">{links}")).unwrap();
-        assert_eq!(dead_links(site.path()).unwrap(), ["a.html: #gone", "a.html: b.html"]);
+        write(&site.path().join("c/d.html"), br#"<a href="../a.html#here"><a href="a.html">"#).unwrap();
+        assert_eq!(dead_links(site.path()).unwrap(), ["a.html: #gone", "a.html: b.html", "c/d.html: a.html"]);
     }
 }
