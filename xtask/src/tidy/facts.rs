@@ -8,7 +8,7 @@ use super::File;
 /// The page that lists every configuration key.
 const KEYS: &str = "docs/configuration.md";
 /// The page with errors by their text, and the heading above them.
-const ERRORS: (&str, &str) = ("docs/troubleshooting.md", "## Errors");
+const ERRORS: (&str, &str) = ("docs/reference/errors.md", "## Errors");
 /// The page that lists every metric.
 const METRICS: &str = "docs/metrics.md";
 /// Sections of the configuration.
@@ -153,14 +153,14 @@ mod tests {
         ];
         let facts = Facts::collect(&files, BTreeSet::from(["tidy".to_owned()]));
         let there = "`quota.hard_bytes` `conclave_leader_changes_total` `conclave_a_leases` `cargo xtask tidy`\n## Errors\n| `the disk … is full` | x |\n";
-        assert!(facts.check(&file("docs/troubleshooting.md", there)).is_empty());
+        assert!(facts.check(&file("docs/reference/errors.md", there)).is_empty());
         let gone = "`quota.bytes` `conclave_led`\n`cargo xtask clean`\n## Errors\n| `the disk is full` | x |\n";
         let expected = [
-            "docs/troubleshooting.md:1: there is no configuration key quota.bytes",
-            "docs/troubleshooting.md:1: there is no metric conclave_led",
-            "docs/troubleshooting.md:2: there is no script clean",
-            "docs/troubleshooting.md:4: there is no error \"the disk is full\" in the sources",
+            "docs/reference/errors.md:1: there is no configuration key quota.bytes",
+            "docs/reference/errors.md:1: there is no metric conclave_led",
+            "docs/reference/errors.md:2: there is no script clean",
+            "docs/reference/errors.md:4: there is no error \"the disk is full\" in the sources",
         ];
-        assert_eq!(facts.check(&file("docs/troubleshooting.md", gone)), expected);
+        assert_eq!(facts.check(&file("docs/reference/errors.md", gone)), expected);
     }
 }

@@ -17,17 +17,22 @@ struct Table {
 }
 
 const TABLES: [Table; 11] = [
-    Table { page: "backup.md", heading: "Clients and brokers after a restore", column: 0, has_services: true },
-    Table { page: "backup.md", heading: "Load one protocol", column: 0, has_services: true },
+    Table {
+        page: "reference/backup.md",
+        heading: "Clients and brokers after a restore",
+        column: 0,
+        has_services: true,
+    },
+    Table { page: "reference/backup.md", heading: "Load one protocol", column: 0, has_services: true },
     Table { page: "first-cluster.md", heading: "Ports", column: 1, has_services: false },
-    Table { page: "guarantees.md", heading: "By protocol", column: 0, has_services: true },
-    Table { page: "guarantees.md", heading: "Without a quorum", column: 0, has_services: true },
+    Table { page: "reference/guarantees.md", heading: "By protocol", column: 0, has_services: true },
+    Table { page: "reference/guarantees.md", heading: "Without a quorum", column: 0, has_services: true },
     Table { page: "membership.md", heading: "Brokers and clients", column: 0, has_services: false },
     Table { page: "security.md", heading: "A secure cluster", column: 0, has_services: false },
     Table { page: "security.md", heading: "TLS", column: 0, has_services: false },
     Table { page: "sizing.md", heading: "Quotas", column: 0, has_services: false },
     Table { page: "troubleshooting.md", heading: "Decisions of protocols", column: 0, has_services: true },
-    Table { page: "troubleshooting.md", heading: "Errors", column: 0, has_services: false },
+    Table { page: "reference/errors.md", heading: "Errors", column: 0, has_services: false },
 ];
 
 /// Checks all [`TABLES`].
