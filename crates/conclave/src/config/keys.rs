@@ -98,13 +98,13 @@ fn program() -> impl Iterator<Item = &'static SettingKey<Configuration>> {
 }
 
 const GENERAL: &[SettingKey<Configuration>] = settings::keys! {
-    /// Name of the ensemble (cluster), the same on all members. Members of different ensembles refuse each other.
+    /// Name of the cluster (ensemble), the same on all members. Members of different clusters refuse each other.
     "ensemble": ensemble => Text, Common;
     /// Name of this member, as under `[[members]]`.
     "member": member => Text, Own;
     /// Data folder. Relative paths start at the folder of the configuration file.
     "data": data => Folder, Own;
-    /// This member joins an existing ensemble: with an empty data folder it waits for `conclave member add`. The line may stay.
+    /// This member joins an existing cluster: with an empty data folder it waits for `conclave member add`. The line may stay.
     "join": join => Flag, OwnDefault;
     /// First revision (ZooKeeper: zxid) of a new cluster, the same on all founding members. Ignored once a member has data.
     "first_revision": first_revision => Count(0, 1 << 62);

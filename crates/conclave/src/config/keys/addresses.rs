@@ -15,7 +15,7 @@ pub(super) static MEMBER: LazyLock<Vec<SettingKey<Member>>> = LazyLock::new(|| {
             "members.id",
             Kind::Count(|member: &mut Member| &mut member.id, 1, 65_535),
             Presence::Common,
-            "ID of the member, unique in the ensemble. A new member may reuse the ID of a removed one, with an empty data folder.",
+            "ID of the member, unique in the cluster. A new member may reuse the ID of a removed one, with an empty data folder.",
         ),
         key("members.name", Kind::Text(|member| &mut member.name), Presence::Common, "Name of the member."),
         key("members.peer", address(PEER), Presence::Common, "Address for the other members."),
