@@ -1,5 +1,5 @@
-//! The commands of the manual. Each `sh` block of `README.md` and of the pages under `docs` runs against an ensemble, in the order of
-//! its page, unless the line above it gives a reason: `<!-- not run: REASON -->`.
+//! The commands of the manual. Each `sh` block of `README.md` and of the pages in `docs` and `docs/reference` runs against an
+//! ensemble, in the order of its page, unless the line above it gives a reason: `<!-- not run: REASON -->`.
 //!
 //! The pages name the ports that `conclave dev` takes if they are free. The test puts the ensemble's own in their place, and the port of a
 //! real etcd in that of the old cluster that the page on migration names. The data of a real ZooKeeper server is where pages name the
@@ -24,8 +24,12 @@ const OLD_ETCD: &str = "127.0.0.1:12379";
 /// Debian's services keep their data here. Each page has a folder of its own in its place.
 const SERVICES: &str = "/var/lib/";
 
-/// The page that sets up machines of its own: see [`crate::secure_cluster`].
-const SECURITY: &str = "security.md";
+/// The tutorials have a test of their own.
+const FOLDERS: [&str; 2] = ["docs", "docs/reference"];
+
+/// The pages that need machines of their own: see [`crate::secure_cluster`].
+const SECURE_CLUSTER: [&str; 4] =
+    ["docs/first-cluster.md", "docs/client-logins.md", "docs/operators.md", "docs/certificates.md"];
 
 /// A block of commands on a page.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,7 +38,7 @@ pub(crate) struct Block {
     line: usize,
     pub(crate) commands: String,
     /// Why it is not run.
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
 }
 
 /// All `sh` blocks of a page.
@@ -134,10 +138,11 @@ pub(crate) fn root() -> PathBuf {
 #[test]
 fn the_commands_of_the_manual_work() {
     let root = root();
-    let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
+    let docs = FOLDERS.iter().flat_map(|folder| std::fs::read_dir(root.join(folder)).unwrap());
+    let docs = docs.map(|entry| entry.unwrap().path());
     let mut pages: Vec<PathBuf> = docs.filter(|path| path.extension().is_some_and(|kind| kind == "md")).collect();
     pages.push(root.join("README.md"));
-    pages.retain(|page| !page.ends_with(SECURITY));
+    pages.retain(|page| !SECURE_CLUSTER.iter().any(|own| page.ends_with(own)));
     pages.sort();
     let mut count = 0;
     for page in pages {

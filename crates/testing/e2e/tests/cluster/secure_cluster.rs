@@ -1,5 +1,8 @@
-//! `docs/security.md`, command by command, on three machines. Afterwards each port of each member serves its rightful clients, and
-//! refuses the others. Then `docs/backup.md` saves and restores that cluster.
+//! `docs/first-cluster.md` and `docs/client-logins.md`, command by command, on three machines. Afterwards each port of each member
+//! serves its rightful clients, and refuses the others. Then the manual's commands save and restore that cluster.
+
+mod certificates;
+mod operators;
 
 use conclave_e2e::process::CommandOutput;
 use conclave_e2e::{kafka, rocketmq_jars, tool};
@@ -8,8 +11,10 @@ use test_kit::wait_until;
 use crate::machines::{HOSTS, Machines, TIMED_OUT};
 use crate::manual::blocks;
 
-const PAGE: &str = include_str!("../../../../../docs/security.md");
+const FIRST_CLUSTER: &str = include_str!("../../../../../docs/first-cluster.md");
+const CLIENT_LOGINS: &str = include_str!("../../../../../docs/client-logins.md");
 const BACKUP: &str = include_str!("../../../../../docs/backup.md");
+const RECOVERY: &str = include_str!("../../../../../docs/disaster-recovery.md");
 
 /// A quick start, and no files outside the workstation's folder: Java does not take its home from the variable.
 const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Duser.home=$HOME";
@@ -17,8 +22,8 @@ const JAVA_FLAGS: &str = "-Xmx128m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:
 /// Kafka's request Fetch in version 16, for no topic. Its answer has the correlation ID `last`.
 const FETCH: &str = "\0\x01\0\x10last\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01\x01\x01\0";
 
-/// The first command after the setup.
-const INTO_CLIENTS: &str = "cd clients\n";
+/// A busy machine takes longer than etcdctl waits.
+const PATIENT: &str = "export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s";
 
 /// The problem of a cluster after the setup.
 const OPEN_STEPS: &str = "each client certificate has all rights";
@@ -30,25 +35,27 @@ const NEEDS_A_BROKER: &str = "kafka-acls.sh";
 const GET_GREETING: &str = r#"{"code":101,"opaque":1,"extFields":{"namespace":"example","key":"greeting"}}"#;
 
 #[test]
-fn the_page_on_security_leads_to_a_secure_cluster() {
+fn the_first_pages_lead_to_a_secure_cluster() {
     let machines = Machines::start();
     install_tools(&machines);
-    let commands: String = blocks(PAGE).into_iter().map(|block| block.commands).collect();
-    // A busy machine takes longer than etcdctl waits. Later shells get the variables that the page exports.
-    let patient = "export ETCDCTL_DIAL_TIMEOUT=60s ETCDCTL_COMMAND_TIMEOUT=60s";
-    let (setup, commands) = commands.split_at(commands.find(INTO_CLIENTS).unwrap());
+    let [init, start, into_clients, users, write, backup, check] = steps(FIRST_CLUSTER);
+    let setup = init + &start;
     assert!(setup.lines().count() <= 5, "a secure cluster takes at most five commands:\n{setup}");
-    let mut printed = machines.succeeds(setup);
+    let mut printed = machines.succeeds(&setup);
     // The last script waits only for a quorum.
     wait_until("a status with the open steps", || {
         let status = wait_for_status(&machines, "1 voter may fail");
         if status.contains("A STRANGER CAN") && status.contains(OPEN_STEPS) { Ok(()) } else { Err(status) }
     });
-    // Later shells begin where the page goes on.
-    machines.succeeds("mv clients/* .; ln -s $HOME/authorities ../authorities");
-    let (early, late) =
-        commands[INTO_CLIENTS.len()..].split_at(commands.find(NEEDS_A_BROKER).unwrap() - INTO_CLIENTS.len());
-    printed += &machines.succeeds(&format!("{patient}\n{early}export -p > exported"));
+    // Later shells begin where the page goes on, and get the variables that it exports.
+    assert_eq!(into_clients, "cd clients\n");
+    machines.succeeds("mv clients/* .");
+    printed += &machines.succeeds(&format!("{PATIENT}\n{users}{write}{backup}{check}export -p > exported"));
+    shows(&printed, &["OK\n/app/greeting\nhello\n", "first.snapshot: OK", "conclave.toml: OK"]);
+
+    let logins: String = blocks(CLIENT_LOGINS).into_iter().map(|block| block.commands).collect();
+    let (early, late) = logins.split_at(logins.find(NEEDS_A_BROKER).unwrap());
+    printed += &machines.succeeds(&format!(". ./exported\n{early}export -p > exported"));
     wait_for_status(&machines, "No open problems");
     for host in HOSTS {
         kafka_answers_a_broker_only_after_its_login(&machines, host);
@@ -61,7 +68,7 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
             "Created /app",
             "principal=User:app",
             "kv config to namespace success",
-            "accessToken",
+            "add permission ok!",
             "<applications>",
             "PONG",
         ],
@@ -77,17 +84,46 @@ fn the_page_on_security_leads_to_a_secure_cluster() {
     etcd_applies_roles(&machines);
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
+    nacos_applies_permissions(&machines);
     an_emptied_file_of_users_opens_no_port(&machines);
+    // The restore restarts the members, which then read this key.
+    configure_the_super_digest(&machines, &printed);
     a_backup_brings_back_data_and_rights(&machines);
+    the_password_of_the_super_digest_overrides_access_lists(&machines);
 }
 
-/// The cluster after the page's first commands, without their tools in Java.
-fn new_cluster() -> Machines {
+/// The commands of all blocks of a page that can run. A test names each, so it cannot miss one.
+#[track_caller]
+fn steps<const COUNT: usize>(page: &str) -> [String; COUNT] {
+    let steps: Vec<String> =
+        blocks(page).into_iter().filter(|block| block.reason.is_none()).map(|block| block.commands).collect();
+    steps.try_into().expect("the test names each block of the page")
+}
+
+/// The cluster after the page's first commands, without the tools in Java.
+fn started_cluster() -> Machines {
     let machines = Machines::start();
-    machines.succeeds(&blocks(PAGE)[0].commands);
-    machines.succeeds("mv clients/* .");
+    let [init, start, _, _, _, _, _] = steps(FIRST_CLUSTER);
+    machines.succeeds(&(init + &start));
     wait_for_status(&machines, "1 voter may fail");
     machines
+}
+
+/// The same, with the files of the folder `clients` where each shell begins.
+fn new_cluster() -> Machines {
+    let machines = started_cluster();
+    machines.succeeds("mv clients/* .");
+    machines
+}
+
+/// Repeats commands until they print this text, with whatever exit code.
+#[track_caller]
+fn wait_for_output(machines: &Machines, commands: &str, text: &str) {
+    wait_until(&format!("{text:?} from {commands}"), || {
+        let CommandOutput { output, errors, .. } = machines.shell(commands, "");
+        let printed = output + &errors;
+        if printed.contains(text) { Ok(()) } else { Err(printed) }
+    });
 }
 
 #[test]
@@ -123,8 +159,12 @@ fn an_emptied_file_of_users_opens_no_port(machines: &Machines) {
 }
 
 fn a_backup_brings_back_data_and_rights(machines: &Machines) {
-    let steps: Vec<String> =
-        blocks(BACKUP).into_iter().map(|block| block.commands).filter(|step| step.contains(HOSTS[0])).collect();
+    let steps: Vec<String> = [BACKUP, RECOVERY]
+        .into_iter()
+        .flat_map(blocks)
+        .map(|block| block.commands)
+        .filter(|step| step.contains(HOSTS[0]))
+        .collect();
     let [save, restore, start] = steps.as_slice() else { panic!("expected to save, restore and start: {steps:?}") };
     shows(&machines.succeeds(save), &["backup.snapshot: OK"]);
     machines.succeeds(". ./exported; etcdctl --cert etcd-app.pem --key etcd-app.key del /app/greeting");
@@ -320,13 +360,48 @@ fn etcd_applies_roles(machines: &Machines) {
     shows(&machines.succeeds(&format!("{as_app} member list")), &["https://10.0.0.3:7271"]);
 }
 
-fn zookeeper_applies_access_lists(machines: &Machines) {
+/// All that ZooKeeper's shell prints for these commands, with the certificate of `app`.
+fn zookeeper_as_app(machines: &Machines, commands: &str) -> String {
     let as_app = ". ./exported; cat zookeeper-app.key zookeeper-app.pem > app-store.pem\n\
                   CLIENT_JVMFLAGS=$(echo \"$CLIENT_JVMFLAGS\" | sed s/root-store/app-store/) zkCli.sh -server 10.0.0.2:2181";
-    let CommandOutput { output, errors, .. } =
-        machines.shell(as_app, "sync /\ncreate /app/own\ncreate /other\ncreate /zookeeper/quota/app\n");
+    let CommandOutput { output, errors, .. } = machines.shell(as_app, commands);
+    output + &errors
+}
+
+fn zookeeper_applies_access_lists(machines: &Machines) {
+    let printed = zookeeper_as_app(machines, "sync /\ncreate /app/own\ncreate /other\ncreate /zookeeper/quota/app\n");
     let refused = ["Insufficient permission : /other", "Insufficient permission : /zookeeper/quota/app"];
-    shows(&(output + &errors), &["Created /app/own", refused[0], refused[1]]);
+    shows(&printed, &["Created /app/own", refused[0], refused[1]]);
+}
+
+/// Adds the line that the page has printed to the file of each member.
+fn configure_the_super_digest(machines: &Machines, printed: &str) {
+    let line = printed[printed.find("super_digest = ").unwrap()..].lines().next().unwrap();
+    for host in HOSTS {
+        let add = r"sed -i '/^\[zookeeper\]/r /dev/stdin' /etc/conclave/conclave.toml";
+        machines.succeeds(&format!("echo '{line}' | ssh root@{host} \"{add}\""));
+    }
+}
+
+fn the_password_of_the_super_digest_overrides_access_lists(machines: &Machines) {
+    let password = machines.succeeds("cat zookeeper-super.password");
+    let commands = format!("create /before\naddauth digest super:{}\ncreate /after\n", password.trim());
+    shows(&zookeeper_as_app(machines, &commands), &["Insufficient permission : /before", "Created /after"]);
+}
+
+fn nacos_applies_permissions(machines: &Machines) {
+    let curl = "curl --fail --silent --show-error --cacert members-ca.pem";
+    let login = machines.succeeds(&format!(
+        "{curl} --data username=shop --data password=$(cat nacos-shop.password) https://10.0.0.1:8848/nacos/v3/auth/user/login"
+    ));
+    let login: serde_json::Value = serde_json::from_str(&login).unwrap();
+    let token = login["accessToken"].as_str().unwrap();
+    let publish = |namespace: &str| {
+        let form = format!("tenant={namespace}&group=b&dataId=a&content=c");
+        format!("{curl} --oauth2-bearer {token} --data '{form}' https://10.0.0.1:8848/nacos/v1/cs/configs")
+    };
+    assert_eq!(machines.succeeds(&publish("dev")), "true");
+    fails(machines, &publish("production"), "403");
 }
 
 fn kafka_checks_passwords(machines: &Machines) {
