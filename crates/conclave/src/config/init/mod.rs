@@ -305,7 +305,7 @@ fn summary(output: &Path, hosts: &[String], instance: &Instance) -> String {
          {}: the first passwords and certificates of clients and of the operator\n\
          {}: the keys that sign certificates. Keep them off the members\n\
          The console will be at {}.\n\
-         docs/security.md has the next steps. Until then, each client certificate has all rights in its protocol.\n",
+         docs/first-cluster.md has the next steps. Until then, each client certificate has all rights in its protocol.\n",
         members.collect::<String>(),
         folder(CLIENTS),
         folder(AUTHORITIES),
