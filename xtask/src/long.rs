@@ -148,7 +148,8 @@ fn shown(command: &Command) -> String {
 fn tools_of(program: &str) -> &'static [Tool] {
     match program {
         "bench ranges" => &[Tool::Etcd],
-        "bench redis" | "replay sentinel" | "train" | "upgrade" => &[Tool::Redis],
+        "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
+        "train" => &[Tool::Redis, Tool::Utilities],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
         "chart" | "kubernetes" => &[Tool::Utilities],
         "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],

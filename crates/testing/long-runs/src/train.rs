@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use conclave_e2e::binary;
+use conclave_e2e::certificates::certificates;
 use conclave_e2e::ensemble::{Ensemble, STEADY};
 use conclave_e2e::process::{self, output_of};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
-use test_kit::Authority;
 
 use crate::bench::{eureka, nacos, neighbours, redis, rocketmq};
 use crate::command_line::{numbers, say};
@@ -48,13 +48,10 @@ pub(crate) fn main() -> anyhow::Result<()> {
         ensemble.stop()?;
     }
     say("training: lone writes of all protocols with TLS between the members, and large requests")?;
-    let authority = Authority::default();
-    let [certificate, key] = authority.sign("member", "127.0.0.1", None);
-    let tls = [
-        format!("peers.tls_certificate={certificate}"),
-        format!("peers.tls_key={key}"),
-        format!("peers.tls_authorities={}", authority.file("authority.pem")),
-    ];
+    let folder = tempfile::tempdir()?;
+    certificates(folder.path(), &[])?;
+    let files = [("certificate", "server.crt"), ("key", "server.key"), ("authorities", "ca.crt")];
+    let tls = files.map(|(key, file)| format!("peers.tls_{key}={}", folder.path().join(file).display()));
     neighbours::training::lone_requests(&[&STEADY[..], &tls.each_ref().map(String::as_str)].concat(), round)?;
     neighbours::training::large_requests(&STEADY)
 }
