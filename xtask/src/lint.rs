@@ -121,7 +121,9 @@ fn python(root: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
             "--cache-dir",
             "target/tools/mypy-cache",
         ]);
-        mypy.arg("--python-executable").arg(pinned::placement::python(root)?);
+        let is_tutorial = folder.starts_with(pinned::tutorials::EXAMPLES);
+        let interpreter = if is_tutorial { pinned::tutorials::python(root) } else { pinned::placement::python(root) };
+        mypy.arg("--python-executable").arg(interpreter?);
         mypy.env("MYPYPATH", pinned::placement::LIBRARY);
         must_succeed(mypy.args(files.iter().filter(|file| file.parent() == Some(folder))).current_dir(root))?;
     }

@@ -162,9 +162,10 @@ pub(super) const GO_SOURCES: Packages = files(
 );
 
 /// Common programs whose versions do not matter. Each is unpacked only if the machine lacks it.
-const UTILITIES: [Packages; 6] = [
+const UTILITIES: [Packages; 7] = [
     programs("curl", &["curl"], &["usr/bin/curl"]),
     programs("ip", &["iproute2"], &["bin/ip"]),
+    programs("jq", &["jq"], &["usr/bin/jq"]),
     programs("nft", &["nftables"], &["usr/sbin/nft"]),
     programs("openssl", &["openssl"], &["usr/bin/openssl"]),
     programs("pgrep", &["procps"], &["usr/bin/pgrep"]),

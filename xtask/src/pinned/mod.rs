@@ -8,6 +8,7 @@ pub(crate) mod on_demand;
 pub(crate) mod placement;
 pub(crate) mod redis;
 mod tool;
+pub(crate) mod tutorials;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -312,14 +313,20 @@ fn copied(folder: &Path, wanted: &[(&str, &str, &str)]) -> anyhow::Result<PathBu
     let jars = folder.join("jars");
     install_once(folder, &format!("{wanted:?}"), || {
         std::fs::write(folder.join("pom.xml"), project(wanted))?;
-        let mut maven = Command::new("mvn");
-        maven.args(["-q", "-B", "dependency:copy-dependencies"]).current_dir(folder);
-        maven.arg(format!("-DoutputDirectory={}", jars.display()));
-        // Maven ends before the optimising compiler of the JVM pays.
-        maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", std::env::var("MAVEN_OPTS").unwrap_or_default()));
-        must_succeed(maven.arg(format!("-Dmaven.repo.local={}", folder.join("repository").display())))
+        let output = format!("-DoutputDirectory={}", jars.display());
+        must_succeed(maven(folder).arg("dependency:copy-dependencies").arg(output))
     })?;
     Ok(jars)
+}
+
+/// Maven in the folder of a project, with its downloads there too.
+fn maven(project: &Path) -> Command {
+    let mut maven = Command::new("mvn");
+    maven.args(["-q", "-B"]).current_dir(project);
+    maven.arg(format!("-Dmaven.repo.local={}", project.join("repository").display()));
+    // Maven ends before the optimising compiler of the JVM pays.
+    maven.env("MAVEN_OPTS", format!("-XX:TieredStopAtLevel=1 {}", std::env::var("MAVEN_OPTS").unwrap_or_default()));
+    maven
 }
 
 /// A Maven project that depends on these jars. Each ` !GROUP:NAME` behind a version excludes a dependency.

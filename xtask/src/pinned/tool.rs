@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{GO_UNOPTIMISED, SCRIPTS, debian, folder, go_tool, nacos, placement, python_in};
+use super::{GO_UNOPTIMISED, SCRIPTS, debian, folder, go_tool, nacos, placement, python_in, tutorials};
 use crate::long::{self, must_succeed};
 
 /// The clients of ZooKeeper and etcd that most Python programs use. The code that etcd3 brings needs the protobuf of its time, and
@@ -35,7 +35,11 @@ pub(crate) enum Tool {
     Redis,
     RocketMq,
     SeaweedFs,
-    /// curl, ip, nft, openssl, pgrep and strace.
+    /// The Python clients of the tutorials.
+    TutorialClients,
+    /// The jar of the tutorial's Spring service.
+    TutorialService,
+    /// curl, ip, jq, nft, openssl, pgrep and strace.
     Utilities,
     /// The server, zkCli.sh, the C client and Curator.
     ZooKeeper,
@@ -48,9 +52,9 @@ impl Tool {
             Tool::GoClients => &["apt-get", "go"],
             Tool::GoWorkers => &["go"],
             Tool::Helm | Tool::SeaweedFs => &["micromamba"],
-            Tool::Kafka | Tool::RocketMq => &["javac", "mvn"],
+            Tool::Kafka | Tool::RocketMq | Tool::TutorialService => &["javac", "mvn"],
             Tool::OldServer => &["git"],
-            Tool::Python => &["python3"],
+            Tool::Python | Tool::TutorialClients => &["python3"],
             Tool::ZooKeeper => &["apt-get", "javac"],
             Tool::Chromium
             | Tool::Etcd
@@ -81,6 +85,8 @@ impl Tool {
             Tool::Redis => debian::REDIS.unpack(root).map(drop),
             Tool::RocketMq => super::rocketmq_servers(root).map(drop),
             Tool::SeaweedFs => super::seaweedfs(root).map(drop),
+            Tool::TutorialClients => tutorials::python(root).map(drop),
+            Tool::TutorialService => tutorials::build_spring_service(root),
             Tool::Utilities => debian::utilities(root),
             Tool::ZooKeeper => debian::zookeeper(root),
         }

@@ -6,7 +6,7 @@ use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation
 use super::suite::{Suite, Tier};
 use crate::pinned::Tool::{
     Chromium, Etcd, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
-    RocketMq, SeaweedFs, Utilities, ZooKeeper,
+    RocketMq, SeaweedFs, TutorialClients, TutorialService, Utilities, ZooKeeper,
 };
 
 /// The programs with which commands install their servers and clients.
@@ -73,6 +73,7 @@ pub(crate) static SUITES: &[Suite] = &[
     )
     .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
     .with_root(),
+    clients(Ci, "tutorials-short", &[TUTORIAL_TESTS]).tools(&[Etcd, Redis, TutorialClients, Utilities]),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
     Suite::new(Ci, "chart-guards", Tests(&["crates/conclave/tests/integration/kubernetes/"])),
@@ -198,6 +199,16 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/conclave/src/snapshot",
         STORAGE_TESTS,
     ]),
+    clients(Changed, "tutorials", &["crates/testing/e2e/tests/cluster/tutorials/java/"])
+        .tools(&[Kafka, TutorialService, Utilities])
+        .paths(&[
+            "docs/tutorials/",
+            "examples/tutorials/",
+            "crates/frame/registry/",
+            "crates/protocols/kafka/",
+            "crates/protocols/nacos/",
+            TUTORIAL_TESTS,
+        ]),
     clients(Changed, "etcd-storm", &["crates/testing/e2e/tests/cluster/storm/"]).paths(&[
         "crates/protocols/etcd/",
         "crates/frame/grpc/",
@@ -356,6 +367,8 @@ const SIMULATED: &[&str] = &[
 
 /// Other tests use the helpers of this file.
 const STORAGE_TESTS: &str = "crates/testing/e2e/tests/cluster/storage.rs";
+
+const TUTORIAL_TESTS: &str = "crates/testing/e2e/tests/cluster/tutorials/";
 
 const ORACLES: &str = "crates/testing/long-runs/src/oracle/";
 

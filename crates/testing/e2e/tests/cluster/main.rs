@@ -63,6 +63,7 @@ mod storage;
 mod storm;
 mod systemd;
 mod translated;
+mod tutorials;
 mod why;
 mod zookeeper;
 mod zookeeper_data;
