@@ -3,6 +3,7 @@
 
 mod certificates;
 mod operators;
+mod recovery;
 
 use conclave_e2e::process::CommandOutput;
 use conclave_e2e::{kafka, rocketmq_jars, tool};
@@ -163,7 +164,7 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
         .into_iter()
         .flat_map(blocks)
         .map(|block| block.commands)
-        .filter(|step| step.contains(HOSTS[0]))
+        .filter(|step| step.contains(HOSTS[0]) && !step.contains(recovery::NEW_MACHINES))
         .collect();
     let [save, restore, start] = steps.as_slice() else { panic!("expected to save, restore and start: {steps:?}") };
     shows(&machines.succeeds(save), &["backup.snapshot: OK"]);

@@ -1,5 +1,6 @@
 //! The recipes of `docs/certificates.md`. After each step, the members use the new files and accept a write on a new connection.
 
+use super::recovery::replace_two_lost_machines;
 use super::{PATIENT, fails, shows, started_cluster, steps, wait_for_output, wait_for_status};
 use crate::machines::{HOSTS, Machines};
 
@@ -61,6 +62,16 @@ fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
         machines.succeeds(&format!("until curl --fail --silent http://{host}:7281/health; do sleep 0.1; done"));
     }
     wait_for_status(&machines, "1 voter may fail");
+
+    let etcdctl = |arguments: &str| {
+        let credentials = "--cacert members-ca.pem --cert etcd-billing.pem --key etcd-billing.key";
+        machines.succeeds(&format!("{PATIENT}; cd clients; etcdctl {credentials} {arguments}"))
+    };
+    etcdctl("--endpoints https://10.0.0.1:2379 put before-the-loss kept");
+    // The scripts of `config init` would give new machines the first certificates and CAs.
+    replace_two_lost_machines(&machines);
+    members_serve_their_files(&machines);
+    shows(&etcdctl("--endpoints https://10.0.0.3:2379 get before-the-loss"), &["kept"]);
 }
 
 /// The fingerprint of the certificate that a command prints, as `conclave status` shows it.
