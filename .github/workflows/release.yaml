@@ -13,7 +13,7 @@ jobs:
   package:
     # The two link steps run at once, and need a runner with 24 GiB of memory. Name its label here.
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     container:
       # The trials install the packages in namespaces of their own.
       image: rust:1.95-bookworm
@@ -28,7 +28,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: >-
           apt-get update && apt-get install --yes --no-install-recommends build-essential debhelper default-jre-headless
-          gcc-aarch64-linux-gnu help2man libc6-dev-arm64-cross qemu-user skopeo systemd umoci
+          gcc-aarch64-linux-gnu help2man libc6-dev-arm64-cross npm qemu-user skopeo systemd umoci
       - run: rustup target add aarch64-unknown-linux-gnu
       - run: cargo xtask package release
       - run: cargo xtask package try

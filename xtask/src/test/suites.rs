@@ -99,7 +99,7 @@ pub(crate) static SUITES: &[Suite] = &[
         ]),
     ),
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
-    Suite::new(Ci, "site", Command("manual")).programs(&["micromamba"]),
+    Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
     Suite::new(
         Ci,
         "openssl",
