@@ -2,6 +2,11 @@
 // Without this script, the block shows the diagram's text. Mermaid is large, so only a page with a diagram loads it.
 
 const DARK_THEMES = ["ayu", "coal", "navy"];
+/** Narrower than Mermaid's defaults, so that the text stays readable on a phone. */
+const LAYOUT = {
+  flowchart: { nodeSpacing: 20 },
+  sequence: { width: 100, height: 40, actorMargin: 15, diagramMarginX: 5, mirrorActors: false },
+};
 
 /** @type {{ source: string, figure: HTMLElement }[]} */
 const diagrams = [];
@@ -11,7 +16,7 @@ let drawings = 0;
 async function drawDiagrams() {
   const mermaid = Reflect.get(window, "mermaid");
   const isDark = DARK_THEMES.some((theme) => document.documentElement.classList.contains(theme));
-  mermaid.initialize({ startOnLoad: false, securityLevel: "strict", theme: isDark ? "dark" : "neutral" });
+  mermaid.initialize({ ...LAYOUT, startOnLoad: false, securityLevel: "strict", theme: isDark ? "dark" : "neutral" });
   for (const { source, figure } of diagrams) {
     drawings += 1;
     const { svg } = await mermaid.render(`diagram-${drawings}`, source);
