@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn a_path_without_a_tier_and_a_listed_one_without_a_file_are_found() {
         assert_eq!(check_paths(["docs/new.md", "tools/new.sh"].into_iter()).len(), 1);
-        let stale = stale_paths(|prefix| prefix == "docs/").join("\n");
+        let stale = stale_paths(|prefix| prefix.starts_with("docs/")).join("\n");
         assert!(stale.contains("with workers/") && !stale.contains("with docs/"), "{stale}");
     }
 
