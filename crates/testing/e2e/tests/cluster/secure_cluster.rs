@@ -164,7 +164,7 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
         .into_iter()
         .flat_map(blocks)
         .map(|block| block.commands)
-        .filter(|step| step.contains(HOSTS[0]) && !step.contains(recovery::NEW_MACHINES))
+        .filter(|step| step.contains(HOSTS[0]))
         .collect();
     let [save, restore, start] = steps.as_slice() else { panic!("expected to save, restore and start: {steps:?}") };
     shows(&machines.succeeds(save), &["backup.snapshot: OK"]);

@@ -4,9 +4,6 @@ use super::{RECOVERY, wait_for_status};
 use crate::machines::{HOSTS, Machines};
 use crate::manual::blocks;
 
-/// Words of the one block that sets up new machines.
-pub(super) const NEW_MACHINES: &str = "tar -x -C /etc/conclave";
-
 /// m2 and m3 lose their data and their configuration. Afterwards the cluster has three voters again.
 pub(super) fn replace_two_lost_machines(machines: &Machines) {
     for host in &HOSTS[1..] {
@@ -20,7 +17,7 @@ pub(super) fn replace_two_lost_machines(machines: &Machines) {
     machines.succeeds(&format!("until curl --fail --silent http://{}:7281/health; do sleep 0.1; done", HOSTS[0]));
     on_m1(&step("member add m$n"));
     // The test's `enable` would add its election timeouts, which the file of m1 has already.
-    machines.succeeds(&step(NEW_MACHINES).replace("enable --now", "start"));
+    machines.succeeds(&step("tar -x").replace("enable --now", "start"));
     wait_for_status(machines, "1 voter may fail");
 }
 
