@@ -61,7 +61,7 @@ pub(crate) struct Choice {
 
 #[derive(Args, Clone, Copy)]
 pub(crate) struct Optimisation {
-    /// Build once instead of twice, without profile-guided optimisation; the program is slower and larger
+    /// Build once instead of twice, without profile-guided optimisation; the program is slower
     #[arg(long)]
     without_training: bool,
 }
