@@ -1,7 +1,7 @@
 //! `cargo xtask oracle etcd`: random requests to a real etcd (3.7, which the command builds) and to one member of
 //! Conclave, until so many were asked, or until the answers differ. A case that differs is made short and printed with its seed.
 //!
-//! What differs on purpose stands in `docs/reference/etcd.md`, and in [`deliberate`], which looks away from just that.
+//! `docs/reference/etcd.md` lists the intended differences. [`deliberate`] leaves exactly these out of the comparison.
 
 mod generate;
 mod side;
@@ -159,7 +159,7 @@ fn folder() -> anyhow::Result<tempfile::TempDir> {
     Ok(tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?)
 }
 
-/// What differs on purpose: see `docs/reference/etcd.md`.
+/// The intended differences: see `docs/reference/etcd.md`.
 fn deliberate(step: &Step, theirs: &str, ours: &str) -> bool {
     // A range with `keys_only` has no leases in 3.7. Conclave keeps them, as 3.6 does.
     let differs_in_leases = || without_leases(theirs).eq(without_leases(ours));

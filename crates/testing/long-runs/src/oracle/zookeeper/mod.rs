@@ -1,7 +1,7 @@
 //! `cargo xtask oracle zookeeper`: random requests to a real ZooKeeper 3.9 and to three members of Conclave, until so many
 //! were asked, or until the answers differ. A case that differs is made short and printed with its seed.
 //!
-//! What differs on purpose stands in `docs/reference/zookeeper.md`. What is in no promised order is compared without its order.
+//! `docs/reference/zookeeper.md` lists the intended differences. Results without a promised order are compared in any order.
 
 mod answer;
 mod case;
