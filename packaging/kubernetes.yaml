@@ -61,7 +61,7 @@ metadata:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: "conclave"
 data:
-  pod-checksum: "71e3792a125d62e86005355950cc484d0cee7e52e2ab0e7c6fc8e90b9622e562"
+  pod-checksum: "8cd4bb91182518db1650f10837c3ccbf8791b8e6040fc3b77c69f29a60dfb284"
   conclave.toml: |
     data = "/data/conclave"
     ensemble = "example"
@@ -267,7 +267,7 @@ spec:
         - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: { app: conclave } } }
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.2.0"
+          image: "registry.invalid/conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -397,7 +397,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.2.0"
+          image: "registry.invalid/conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
@@ -454,7 +454,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: conclave
-          image: "registry.invalid/conclave:0.2.0"
+          image: "registry.invalid/conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
           terminationMessagePolicy: FallbackToLogsOnError
