@@ -317,6 +317,12 @@ impl State {
         revision: u64,
     ) -> Result<usize, HistoryError> {
         let history = self.readable_at(table, revision)?;
+        // One key needs one look-up, however many versions it has.
+        if let Bound::Included(key) = from
+            && from == to
+        {
+            return Ok(usize::from(history.row_at(key, revision).is_some()));
+        }
         let present = history.table.rows.count(from, to);
         let count_by_keys = || {
             let mut range = RangeAt::new(history, from, to, revision);
@@ -332,11 +338,12 @@ impl State {
         let mut deleted = 0;
         let mut changes = self.feed(table).changes(revision + 1);
         while let Some((_, change)) = changes.next_ref() {
-            // One revision can have millions of changes.
+            // One revision can have millions of changes, and the feed counts only the revision as work.
             if changes_left == 0 {
                 return Ok(count_by_keys());
             }
             changes_left -= 1;
+            work::read(0);
             if change.table != table || !within(change.key, from, to) {
                 continue;
             }

@@ -97,20 +97,42 @@ fn a_read_is_short_if_each_revision_changes_its_key_several_times() {
     }
 }
 
-#[test]
-fn counting_one_old_key_does_not_scan_a_large_revision() {
+/// Each revision, from 2 on, puts the keys from 0 up to its number in `revisions`.
+fn state_with_puts(revisions: &[u16]) -> State {
     let mut state = State::new(&SPECS);
-    for keys in [1, 1000_u16] {
+    for &keys in revisions {
         let mut transaction = state.begin(1);
         for key in 0..keys {
             transaction.put(KEPT, &key.to_be_bytes(), b"", LeaseId::NONE);
         }
         transaction.finish();
     }
+    state
+}
+
+#[test]
+fn counting_few_old_keys_does_not_scan_a_large_revision() {
+    let state = state_with_puts(&[2, 1000]);
+    let (count, work) = Work::of(|| state.count_at(KEPT, Bound::Unbounded, Bound::Included(&[0, 1]), 2));
+    assert_eq!(count, Ok(2));
+    assert!((1..50).contains(&work.rows_read), "the count looks the keys up, but needs {work:?}");
+}
+
+#[test]
+fn counting_one_old_key_does_not_scan_its_versions() {
+    let state = state_with_puts(&[1; 1000]);
     let key = Bound::Included(&[0_u8, 0][..]);
     let (count, work) = Work::of(|| state.count_at(KEPT, key, key, 2));
     assert_eq!(count, Ok(1));
     assert!((1..50).contains(&work.rows_read), "the count looks the key up, but needs {work:?}");
+}
+
+#[test]
+fn each_change_that_a_count_scans_is_work() {
+    let state = state_with_puts(&[1000, 2000]);
+    let (count, work) = Work::of(|| state.count_at(KEPT, Bound::Unbounded, Bound::Unbounded, 2));
+    assert_eq!(count, Ok(1000));
+    assert!(work.rows_read >= 2000, "the count scans 2,000 changes, but reports {work:?}");
 }
 
 #[test]
