@@ -288,6 +288,42 @@ fn a_leader_of_whom_no_diary_tells_is_named_all_the_same() {
     assert_eq!(answered(&[], 0), ["The diaries contain no election."]);
 }
 
+/// The diary of m1, which led term 1 and then followed m2.
+fn led_then_followed() -> Vec<DiaryEntry> {
+    let facts = Facts { leader: Some("m2".into()), ..Facts::default() };
+    vec![
+        leader(0, "m1", 1, "leads term 1: there was no leader", Facts::default()),
+        DiaryEntry { facts: facts.clone(), ..entry(1000, "m1", 2, DiaryKind::Follower, "follows m2 in term 2") },
+        DiaryEntry { facts, ..entry(2000, "m1", 2, DiaryKind::Campaign, "starts a pre-vote") },
+    ]
+}
+
+#[test]
+fn a_follower_names_the_last_leader_whose_diary_is_missing() {
+    for entries in [led_then_followed(), led_then_followed().split_off(1)] {
+        assert_eq!(
+            answered(&[answering("m1", 2, None, entries.clone())], 5000),
+            ["No leader. The last one was m2, elected at 12:00:01.000 (term 2)."]
+        );
+        assert_eq!(
+            answered(&[answering("m1", 2, Some("m2"), entries.clone())], 5000),
+            ["m2 leads in term 2. The diaries do not contain its election."]
+        );
+        assert_eq!(
+            answered(&[silent("m1", entries)], 5000)[0],
+            "m2 was elected last, at 12:00:01.000 (term 2). No member answers, so the present leader is unknown."
+        );
+    }
+}
+
+#[test]
+fn a_leader_names_a_predecessor_whose_diary_is_missing() {
+    let mut entries = led_then_followed();
+    entries.push(leader(2001, "m1", 3, "leads term 3: no contact to m2", Facts::default()));
+    let answer = answered(&[answering("m1", 3, Some("m1"), entries)], 5000);
+    assert!(answer[0].ends_with("It took over from m2. Cause: no contact to m2."), "{answer:?}");
+}
+
 #[test]
 fn nobodys_story_runs_backwards_and_causes_come_before_what_follows() {
     use DiaryKind as Kind;

@@ -1,5 +1,7 @@
 //! Summary of the last leader change, as typed statements. Knows no language.
 
+use std::cmp::Reverse;
+
 use node::{DiaryEntry, DiaryKind, DiskFacts, Facts};
 
 use super::MemberDiary;
@@ -20,8 +22,10 @@ pub enum Statement<'a> {
     Leads(Election<'a>),
     /// No member answers, so only the last election is known.
     ElectedLast(Election<'a>),
-    /// There is no leader. The entry is the last election.
-    NoLeader(&'a DiaryEntry),
+    /// No member answers, and only its followers' diaries name the last leader.
+    FollowedLast(KnownLeader<'a>),
+    /// There is no leader. This was the last one.
+    NoLeader(KnownLeader<'a>),
     /// The diaries do not contain the election of the present leader.
     UnknownElection {
         /// The leader's name.
@@ -50,15 +54,42 @@ pub enum Statement<'a> {
     ProtocolEvent(&'a DiaryEntry),
 }
 
+/// The leader of a term. The diary of a dead leader is usually out of reach, but those of its followers name it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KnownLeader<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its own entry about its election, or else the first entry of a follower in that term.
+    pub entry: &'a DiaryEntry,
+}
+
+impl<'a> KnownLeader<'a> {
+    /// The leader of the highest term for which these entries name one.
+    fn last(entries: impl Iterator<Item = &'a DiaryEntry>) -> Option<Self> {
+        let leaders = entries.filter_map(|entry| {
+            let name = match entry.kind {
+                DiaryKind::Leader => &entry.member,
+                // A pre-candidate still names the leader that it has lost.
+                DiaryKind::Campaign => return None,
+                _ => entry.facts.leader.as_ref()?,
+            };
+            Some(Self { name, entry })
+        });
+        leaders.max_by_key(|leader| (leader.entry.term, leader.has_election(), Reverse(leader.entry.unix_milliseconds)))
+    }
+
+    fn has_election(self) -> bool {
+        self.entry.kind == DiaryKind::Leader
+    }
+}
+
 /// An election and its cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Election<'a> {
     /// The winner's entry.
     pub entry: &'a DiaryEntry,
-    /// The election before it.
-    pub before: Option<&'a DiaryEntry>,
-    /// The leader before it. Its followers name it also if its own diary is missing.
-    pub leader_before: Option<&'a str>,
+    /// The leader before it.
+    pub before: Option<KnownLeader<'a>>,
     /// The reason why it was held.
     pub cause: Cause<'a>,
 }
@@ -139,33 +170,31 @@ pub fn statements<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> 
 }
 
 fn leadership<'a>(diaries: &'a [MemberDiary], entries: &'a [DiaryEntry]) -> Vec<Statement<'a>> {
-    let elections = || entries.iter().filter(|entry| entry.kind == DiaryKind::Leader);
-    let Some(last) = elections().max_by_key(|entry| (entry.term, entry.unix_milliseconds)) else {
+    let Some(known) = KnownLeader::last(entries.iter()) else {
         return [vec![Statement::NoElection], failed_elections(diaries, entries, 0)].concat();
     };
-    let before = elections().rfind(|entry| entry.term < last.term);
-    let earlier = entries.iter().filter(|entry| entry.term < last.term);
-    let known = earlier.filter_map(|entry| Some((entry.term, entry.facts.leader.as_deref()?)));
-    let leader_before =
-        known.chain(before.map(|before| (before.term, before.member.as_str()))).max().map(|(_, name)| name);
-    let election = Election { entry: last, before, leader_before, cause: Cause::of(last, entries) };
+    let last = known.entry;
+    let before = KnownLeader::last(entries.iter().filter(|entry| entry.term < last.term));
+    let election = known.has_election().then(|| Election { entry: last, before, cause: Cause::of(last, entries) });
     let reports = || diaries.iter().filter_map(|diary| diary.report.as_ref());
     let leaders = reports().filter_map(|report| Some((report.leader.as_deref()?, report.term)));
-    let first = match leaders.max_by_key(|(_, term)| *term) {
-        Some((leader, term)) if term > last.term => return vec![Statement::UnknownElection { leader, term }],
-        Some((_, term)) if term == last.term => Statement::Leads(election),
-        _ if reports().next().is_none() => Statement::ElectedLast(election),
-        _ => {
-            let mut all = vec![Statement::NoLeader(last)];
-            all.extend(end_of_leadership(last, None, entries));
+    let present = leaders.filter(|(_, term)| *term >= last.term).max_by_key(|(_, term)| *term);
+    let first = match (present, election) {
+        (Some((_, term)), Some(election)) if term == last.term => Statement::Leads(election),
+        (Some((leader, term)), _) => return vec![Statement::UnknownElection { leader, term }],
+        (None, _) if reports().next().is_some() => {
+            let mut all = vec![Statement::NoLeader(known)];
+            all.extend(end_of_leadership(known, None, entries));
             all.extend(failed_elections(diaries, entries, last.unix_milliseconds));
             return all;
         }
+        (None, Some(election)) => Statement::ElectedLast(election),
+        (None, None) => return vec![Statement::FollowedLast(known)],
     };
     let mut all = vec![first];
     all.extend((!last.facts.yes.is_empty()).then_some(Statement::Votes(&last.facts)));
     all.extend((!conditions(&last.facts).is_empty()).then_some(Statement::Conditions(&last.facts)));
-    let deposed = before.filter(|before| before.member != last.member);
+    let deposed = before.filter(|before| before.name != known.name);
     all.extend(deposed.and_then(|before| end_of_leadership(before, Some(last), entries)));
     all
 }
@@ -189,14 +218,14 @@ fn transfer<'a>(peer: &str, last: &DiaryEntry, entries: &'a [DiaryEntry]) -> Opt
     began.facts.because.is_some().then_some(&began.facts)
 }
 
-/// The end of the time of the leader elected with `before`, by its own diary; `next` is the election after that.
+/// The end of the time of the leader `before`, by its own diary; `next` is the election after that.
 fn end_of_leadership<'a>(
-    before: &DiaryEntry,
+    before: KnownLeader<'_>,
     next: Option<&DiaryEntry>,
     entries: &'a [DiaryEntry],
 ) -> Option<Statement<'a>> {
-    let own = entries.iter().filter(|entry| entry.member == before.member);
-    let end = own.skip_while(|entry| *entry != before).skip(1).find(|entry| match entry.kind {
+    let own = entries.iter().filter(|entry| entry.member == before.name);
+    let end = own.skip_while(|entry| *entry != before.entry).skip(1).find(|entry| match entry.kind {
         DiaryKind::Fatal | DiaryKind::Divergence | DiaryKind::Stopped | DiaryKind::Started | DiaryKind::StepDown => {
             true
         }

@@ -13,7 +13,7 @@ mod timeline;
 use node::DiaryEntry;
 use serde::Serialize;
 
-pub use self::answer::{Cause, Condition, Election, Statement, conditions, statements};
+pub use self::answer::{Cause, Condition, Election, KnownLeader, Statement, conditions, statements};
 pub use self::sentences::{answer, conditions_in_words, stated_cause};
 pub use self::timeline::{EventGroup, group, merge};
 use crate::Report;

@@ -2,7 +2,7 @@
 
 use node::{DiaryEntry, Facts};
 
-use super::{Cause, Condition, Election, MemberDiary, Statement, conditions, statements};
+use super::{Cause, Condition, Election, KnownLeader, MemberDiary, Statement, conditions, statements};
 use crate::time_format::{date, span, time_of_day};
 
 /// The answer, one sentence or two to a line, the most important first. `entries` are in one order, `now` is in
@@ -31,8 +31,13 @@ fn line(statement: Statement<'_>, now: u64) -> String {
                 "{member} was elected last, at {since} (term {term}). No member answers, so the present leader is unknown. {reason}"
             )
         }
-        Statement::NoLeader(last) => {
-            format!("No leader. The last one was {}, elected at {} (term {}).", last.member, since(last), last.term)
+        Statement::FollowedLast(KnownLeader { name, entry }) => format!(
+            "{name} was elected last, at {} (term {}). No member answers, so the present leader is unknown.",
+            since(entry),
+            entry.term
+        ),
+        Statement::NoLeader(KnownLeader { name, entry }) => {
+            format!("No leader. The last one was {name}, elected at {} (term {}).", since(entry), entry.term)
         }
         Statement::UnknownElection { leader, term } => {
             format!("{leader} leads in term {term}. The diaries do not contain its election.")
@@ -69,10 +74,10 @@ fn reason(election: &Election<'_>) -> String {
         Cause::Stated(facts) => stated_cause(facts).to_owned(),
     };
     match election.before {
-        Some(before) if before.member == election.entry.member => {
-            format!("It was the leader before, in term {}. Cause: {because}.", before.term)
+        Some(before) if before.name == election.entry.member => {
+            format!("It was the leader before, in term {}. Cause: {because}.", before.entry.term)
         }
-        Some(before) => format!("It took over from {}. Cause: {because}.", before.member),
+        Some(before) => format!("It took over from {}. Cause: {because}.", before.name),
         None => format!("Cause: {because}."),
     }
 }

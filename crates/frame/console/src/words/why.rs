@@ -40,6 +40,9 @@ super::words! {
         "任期 {term}，始于 {start}。事件日志中没有其结束时间。";
 
     NO_ELECTION: "The diaries contain no election.", "事件日志中没有选举记录。";
+    elected(member, time, term):
+        "{member} was elected at {time} (term {term}).",
+        "{member} 于 {time} 当选（任期 {term}）。";
     first_leader(member, time, term, cause):
         "{member} was elected at {time} (term {term}). Cause: {cause}.",
         "{member} 于 {time} 当选（任期 {term}）。原因：{cause}。";

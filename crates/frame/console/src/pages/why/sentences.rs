@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use admin::why::{Cause, Condition, Election, Statement, conditions, stated_cause};
+use admin::why::{Cause, Condition, Election, KnownLeader, Statement, conditions, stated_cause};
 use node::{DiaryCause, DiaryEntry, DiaryKind, Facts};
 
 use crate::charts::moment;
@@ -12,16 +12,16 @@ use crate::words::{Language, why as words};
 
 /// One line of the answer. It holds the texts of other members, so show it with [`crate::html::text`].
 pub(crate) fn statement(language: Language, statement: Statement<'_>, snapshot: &Snapshot) -> String {
-    if let Some(sentence) = known_to_followers(language, statement, snapshot) {
-        return sentence;
-    }
     let now = snapshot.now;
     let time = |entry: &DiaryEntry| moment(entry.unix_milliseconds, now);
     match statement {
         Statement::NoElection => language.of(words::NO_ELECTION).to_owned(),
         Statement::Leads(last) => election(language, &last, now),
         Statement::ElectedLast(last) => words::present_unknown(language, election(language, &last, now)),
-        Statement::NoLeader(last) => words::no_leader(language, &last.member, time(last), last.term),
+        Statement::FollowedLast(KnownLeader { name, entry }) => {
+            words::present_unknown(language, words::elected(language, name, time(entry), entry.term))
+        }
+        Statement::NoLeader(KnownLeader { name, entry }) => words::no_leader(language, name, time(entry), entry.term),
         Statement::UnknownElection { leader, term } => words::unknown_election(language, leader, term),
         Statement::Votes(facts) => match facts.took_milliseconds {
             Some(took) => words::election_took(language, took, votes(language, facts)),
@@ -40,26 +40,11 @@ pub(crate) fn statement(language: Language, statement: Statement<'_>, snapshot: 
     }
 }
 
-/// The last leader, if only the diaries of its followers are known. The statement would name an earlier one, or none.
-fn known_to_followers(language: Language, statement: Statement<'_>, snapshot: &Snapshot) -> Option<String> {
-    let elected_term = match statement {
-        Statement::NoElection => 0,
-        Statement::NoLeader(elected) => elected.term,
-        _ => return None,
-    };
-    let last = snapshot.timeline.leaderships.last().filter(|last| last.term > elected_term)?;
-    let current = snapshot.current()?;
-    Some(match &current.leader {
-        Some(leader) => words::unknown_election(language, leader, current.term),
-        None => words::no_leader(language, &last.leader, moment(last.start, snapshot.now), last.term),
-    })
-}
-
 fn election(language: Language, election: &Election<'_>, now: u64) -> String {
     let DiaryEntry { member, term, unix_milliseconds, .. } = election.entry;
     let time = moment(*unix_milliseconds, now);
     let cause = cause(language, election.cause);
-    match election.leader_before {
+    match election.before.map(|before| before.name) {
         Some(before) if before == member => words::elected_again(language, member, time, term, cause),
         Some(before) => words::took_over(language, member, before, time, term, cause),
         None => words::first_leader(language, member, time, term, cause),
