@@ -95,11 +95,16 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
     let beyond_a_limit = SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw());
     let _beyond_a_limit = signal(beyond_a_limit).context("cannot handle SIGXFSZ")?;
 
+    // The member number that the cluster has assigned. The member restarts to take it.
+    let mut number = None;
     loop {
         let (shutdown, told_to_stop) = watch::channel(false);
         let mut servers = Servers::default();
         let impatient = tokio::spawn(end_at_a_signal(Arc::clone(&logging)));
-        let started = start(&configuration, &scopes, &mut servers, &told_to_stop).await;
+        let started = match number.take().map_or(Ok(()), |number| configuration.node_options().take_number(number)) {
+            Ok(()) => start(&configuration, &scopes, &mut servers, &told_to_stop).await,
+            Err(error) => Err(error.into()),
+        };
         // A signal from here on is for the streams above, which have heard every one so far.
         impatient.abort();
         // It holds the log, whose last lines are written when nobody does.
@@ -113,7 +118,6 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
             is_terminated = true;
             crate::kubernetes::stop::until_not_needed(&admin, &servers.stop).await;
         };
-        let mut number = None;
         let signal = tokio::select! {
             _ = interrupted.recv() => "SIGINT",
             () = may_terminate => "SIGTERM",
@@ -134,9 +138,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         shutdown.send_replace(true);
         stop(member, servers).await;
         info!("stopped");
-        let Some(number) = number else { return Ok(()) };
-        configuration.node_options().take_number(number)?;
-        if is_terminated {
+        if number.is_none() || is_terminated {
             return Ok(());
         }
     }

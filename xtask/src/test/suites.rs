@@ -61,6 +61,7 @@ pub(crate) static SUITES: &[Suite] = &[
         "disk-faults",
         &[
             "crates/testing/e2e/tests/cluster/full_disk/",
+            "crates/testing/e2e/tests/cluster/joining/a_hanging_sync",
             "crates/testing/e2e/tests/cluster/why/a_leader_whose_disk_hangs",
         ],
     )

@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 enum Step {
     Removed(String),
     Done(MembersReport),
-    /// No member has a leader, and none lists an ID above the size.
+    /// No member can commit, and none lists an ID above the size.
     NothingKnown,
     Impossible(String),
 }

@@ -7,7 +7,8 @@ use log::identity::{Identity, IdentityError, read_identity, renumber};
 use log::{Folder, FolderError};
 use member::id_of;
 
-use crate::shell::LOG_FOLDER;
+use crate::diary::DIARY_FOLDER;
+use crate::shell::{LOG_FOLDER, PEERS_FOLDER, once_unlocked};
 use crate::{NodeId, Options, random};
 
 /// Why a member cannot take the number that it was given.
@@ -46,11 +47,17 @@ impl Options {
     }
 
     /// Writes the number that the ensemble gave this member into its data folder. The member must be stopped, and its
-    /// log must never have been written.
+    /// log must never have been written. This waits for threads that have outlasted the stop, so the member can start
+    /// again in the same process.
     ///
     /// # Errors
     /// The folder cannot be written, or holds a log. Nothing was changed then.
     pub fn take_number(&self, number: NodeId) -> Result<(), NumberError> {
+        let open = |name: &str| once_unlocked(|| Folder::open(&self.data.join(name)));
+        for name in [PEERS_FOLDER, DIARY_FOLDER] {
+            // The next start reports the errors of these folders.
+            let _ = open(name);
+        }
         let present = self.clone().numbered();
         let name = present.own().map(|own| own.name.clone()).unwrap_or_default();
         let identity = Identity { ensemble: present.ensemble.clone(), member: present.id.0, name };
@@ -59,6 +66,6 @@ impl Options {
         let segment_size = limits.segment_bytes;
         let reserve = limits.reserve_segments;
         let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
-        Ok(renumber(Folder::open(&self.data.join(LOG_FOLDER))?, &identity, number.0, log_options)?)
+        Ok(renumber(open(LOG_FOLDER)?, &identity, number.0, log_options)?)
     }
 }

@@ -49,6 +49,7 @@ pub use self::log::writer::LogWriter;
 use self::peers::snapshot_sender::SnapshotSender;
 use self::peers::transport::Transport;
 pub use self::recovery::error::RecoveryError;
+pub(crate) use self::recovery::folder_lock::once_unlocked;
 pub use self::recovery::log_repair::Promises;
 pub use self::recovery::{Recovery, recover_from};
 use self::scrub::Scrubber;

@@ -19,7 +19,7 @@ use crate::view::View;
 use crate::{Limits, MemberAddress, NodeId, Now, Options, Status, Timing};
 
 /// The only member of an ensemble.
-fn options(data: &Path) -> Options {
+pub(super) fn options(data: &Path) -> Options {
     let id = NodeId(1);
     let own = MemberAddress { id, name: "m1".into(), peer: "127.0.0.1:0".into(), client: BTreeMap::new(), priority: 0 };
     Options {

@@ -1,11 +1,15 @@
 //! Members that join and replace themselves (`membership.auto_join`), and `conclave member resize`.
 
 use std::fmt::Write as _;
+use std::fs::File;
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::Command;
 
+use conclave_e2e::process::Process;
 use conclave_e2e::{admin, binary, free_addresses};
-use test_kit::{Authority, MemberProcess};
+use rustix::process::{Pid, Signal, kill_process};
+use test_kit::{Authority, MemberProcess, wait_until};
 
 use crate::storage::{conclave, text, wait_for_words, well};
 
@@ -74,6 +78,19 @@ impl Pods {
         let first = self.start(1, 1);
         self.wait_for_etcd(1, "/v3/kv/put", r#"{"key":"a2V5","value":"dmFsdWU="}"#, "revision");
         first
+    }
+}
+
+impl Drop for Pods {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        for id in 1..=self.addresses.len() {
+            let log = std::fs::read_to_string(self.config(id).with_extension("log")).unwrap_or_default();
+            // The test fails with or without this report.
+            let _ = writeln!(std::io::stderr(), "--- the log of m{id}:\n{log}");
+        }
     }
 }
 
@@ -155,14 +172,64 @@ fn a_cluster_grows_heals_and_shrinks_without_an_operator() {
 
     let lead = || conclave(&["member", "lead", "m3", "--config", text(&config)]).output;
     wait_for_words("the transfer", lead, &["m3 is the leader"]);
-    for _ in 0..2 {
-        assert!(well(&["member", "resize", "1", "--config", text(&config)]).contains("(1 members)"));
-    }
-    for (mut member, id) in removed.into_iter().zip(2..) {
+    let resize = || well(&["member", "resize", "1", "--config", text(&config)]);
+    assert!(resize().contains("(1 members)"));
+    // A repeated command succeeds at once, but it lists no members while the leader's disk stalls.
+    wait_for_words("the repeated command", resize, &["(1 members)"]);
+    for mut member in removed {
         assert_eq!(member.wait_for_exit("its removal").code(), Some(4));
-        assert!(member.log().contains(&format!("delete the claim data-m{id}")), "{}", member.log());
     }
     pods.wait_for_voter(1);
+}
+
+/// A new member restarts within its process to take its number. This starts m2, and returns once its restart waits for a sync of
+/// `file`. The sync hangs until the returned tracer is dropped.
+fn join_while_a_sync_hangs(pods: &Pods, file: &str) -> ([MemberProcess; 3], Process) {
+    drop(pods.found());
+    let second = pods.start(2, 3);
+    pods.wait_for_page(2, "/health", &["no leader has taken the request"]);
+
+    let [file, calls, notes] = [file, "calls", "notes"].map(|name| pods.authority.folder().join(name));
+    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+    let mut tracer = Command::new("strace");
+    tracer.args(["-f", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=600000000"]);
+    tracer.args(["-p", &second.id().to_string(), "-P", text(&file), "-o", text(&calls)]);
+    let tracer = Process::start("strace", tracer.stderr(File::create(&notes).unwrap())).unwrap();
+    wait_for_words("the tracer", || read(&notes), &["attached"]);
+    // The member saves the ID of this peer's folder, and notes the connection in its election log.
+    let third = pods.start(3, 3);
+    wait_for_words("the hanging sync", || read(&calls), &["sync("]);
+
+    let first = pods.start(1, 1);
+    let line = format!("the restart waits for a thread that still uses {}", text(file.parent().unwrap()));
+    wait_until("the restart", || {
+        let log = second.log();
+        assert!(!log.contains("is locked"), "{log}");
+        log.contains(&line)
+    });
+    ([first, second, third], tracer)
+}
+
+#[test]
+fn a_hanging_sync_only_delays_a_join() {
+    for file in ["m2/peers/known.replacing", "m2/diary/diary.jsonl"] {
+        let pods = Pods::new(|_| String::new());
+        let (_members, tracer) = join_while_a_sync_hangs(&pods, file);
+        drop(tracer);
+        pods.wait_for_voter(2);
+    }
+}
+
+#[test]
+fn a_hanging_sync_keeps_no_new_member_from_stopping() {
+    let pods = Pods::new(|_| String::new());
+    let ([_first, mut second, _third], tracer) = join_while_a_sync_hangs(&pods, "m2/peers/known.replacing");
+    kill_process(Pid::from_raw(second.id().try_into().unwrap()).unwrap(), Signal::TERM).unwrap();
+    wait_for_words("its log", || second.log(), &["SIGTERM: stopped during the start"]);
+    drop(tracer);
+    assert!(second.wait_for_exit("the signal").success());
+    let _second = pods.start(2, 3);
+    pods.wait_for_voter(2);
 }
 
 #[test]

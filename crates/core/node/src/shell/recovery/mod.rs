@@ -22,7 +22,7 @@
 //! from a peer, and does not campaign before its log is complete. A member without peers refuses to start.
 
 pub(super) mod error;
-mod folder_lock;
+pub(super) mod folder_lock;
 pub(super) mod log_repair;
 
 use std::io;

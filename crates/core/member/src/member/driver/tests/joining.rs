@@ -85,3 +85,14 @@ fn an_emptied_member_elects_no_member_that_lacks_an_acknowledged_write() {
     ensemble.pass(Duration::from_secs(20));
     assert!(ensemble.seats.values().all(|seat| seat.member.leader.active().is_none()));
 }
+
+#[test]
+fn a_removed_member_says_how_to_join_again() {
+    let mut ensemble = three();
+    let by = ensemble.leader();
+    let removed = ensemble.follower();
+    let member = &mut ensemble.seats.get_mut(&removed).expect("the member exists").member;
+    member.step(ensemble.now, Event::Removed { by });
+    let reason = member.drain(ensemble.now).retired.expect("the member stops");
+    assert!(reason.contains(&format!("delete the claim data-m{}", removed.0)), "{reason}");
+}

@@ -176,8 +176,11 @@ impl Transport {
 
     /// Ends all connections, so that no task of theirs holds the data folder. The listener must have stopped before.
     pub(in crate::shell) async fn close_down(&self) {
-        let mut tasks = std::mem::take(&mut *self.tasks());
-        tasks.shutdown().await;
+        // A task that admits a guest just now starts further tasks.
+        while !self.tasks().is_empty() {
+            let mut tasks = std::mem::take(&mut *self.tasks());
+            tasks.shutdown().await;
+        }
         // A thread may still be saving a peer's folder ID.
         let _ = timeout(HANDSHAKE_TIMEOUT, self.identities.lock()).await;
     }
@@ -524,5 +527,40 @@ async fn ended(stream: &TcpStream) {
             Err(spurious) if spurious.kind() == io::ErrorKind::WouldBlock => {}
             _ => return,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::sync::Arc;
+
+    use test_kit::notes::protocols;
+
+    use super::Transport;
+    use crate::shell::start;
+    use crate::shell::tests::options;
+
+    /// Starts an endless task at the last moment of the task that holds it.
+    struct SpawnsOnDrop(Arc<Transport>);
+
+    impl Drop for SpawnsOnDrop {
+        fn drop(&mut self) {
+            self.0.tasks().spawn(pending());
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stop_ends_the_tasks_that_start_during_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let running = start(options(folder.path()), protocols()).await.unwrap();
+        let transport = Arc::clone(&running.transport);
+        let guard = SpawnsOnDrop(Arc::clone(&transport));
+        transport.tasks().spawn(async move {
+            pending::<()>().await;
+            drop(guard);
+        });
+        running.stop().await;
+        assert!(transport.tasks().is_empty());
     }
 }
