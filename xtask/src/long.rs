@@ -147,7 +147,6 @@ fn shown(command: &Command) -> String {
 /// The servers and clients that a long run finds by their paths. Variables name the others.
 fn tools_of(program: &str) -> &'static [Tool] {
     match program {
-        "bench ranges" => &[Tool::Etcd],
         "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
         "train" => &[Tool::Redis, Tool::Utilities],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],

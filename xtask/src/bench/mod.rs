@@ -1,10 +1,7 @@
 //! `cargo xtask bench <name>`: the benchmarks. Each builds what it needs in release mode and prints a table; results worth
 //! keeping stand in `docs/benchmarks.md`, with their command.
 
-mod consensus;
-mod leases;
 mod placement;
-mod state;
 mod storage;
 mod summary;
 
@@ -21,12 +18,6 @@ use crate::long;
 pub(crate) enum Benchmark {
     /// A few rows of the other benchmarks; writes the first table of `docs/benchmarks.md` and its chart
     Summary(summary::Options),
-    /// The consensus core beside the `raft` crate (TiKV) and `openraft`, in one run; a name measures one of them alone
-    Consensus {
-        /// What the benchmark is told
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<OsString>,
-    },
     /// Group commit beside a bare loop, restart, replay, puts beside a snapshot, a snapshot's way to an empty member;
     /// `--short` for a hundredth of it, `--copy` or `--puts` for that alone
     Storage {
@@ -34,20 +25,8 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-    /// A steady client's gets and puts beside ranges of a million keys, and the member's memory
-    Ranges {
-        /// What the benchmark is told
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<OsString>,
-    },
     /// The console's pages with a million keys, 100,000 partitions and 100,000 configurations, and the time until it shows a new leader
     Console {
-        /// What the benchmark is told
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<OsString>,
-    },
-    /// Ten thousand watches of one key
-    Watchers {
         /// What the benchmark is told
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
@@ -110,30 +89,14 @@ pub(crate) enum Benchmark {
     },
     /// Routes and elections beside a real name server and a real controller of RocketMQ
     Rocketmq,
-    /// A million leases that are kept alive: time and memory of each, entries of the log; a number is how many leases
-    Leases {
-        /// What the benchmark is told
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<OsString>,
-    },
-    /// The tables' tree beside `BTreeMap` and `imbl::OrdMap`, and watchers; numbers are how many keys (1000000 10000000),
-    /// `lean` owns the keys of the others as is best for them
-    State {
-        /// What the benchmark is told
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<OsString>,
-    },
 }
 
 /// Measures.
 pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode> {
     match benchmark {
         Benchmark::Summary(options) => summary::run(root, options),
-        Benchmark::Consensus { arguments } => consensus::run(root, arguments),
         Benchmark::Storage { arguments } => storage::run(root, arguments),
-        Benchmark::Ranges { arguments } => long::trial(root, "bench ranges", arguments),
         Benchmark::Console { arguments } => long::trial(root, "bench console", arguments),
-        Benchmark::Watchers { arguments } => long::trial(root, "bench watchers", arguments),
         Benchmark::Kafka { arguments } => long::trial(root, "bench kafka", arguments),
         Benchmark::Nacos { arguments } => long::trial(root, "bench nacos", arguments),
         Benchmark::Eureka { arguments } => long::trial(root, "bench eureka", arguments),
@@ -144,7 +107,5 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Placement { tables } => placement::run(root, tables),
         Benchmark::Workers { arguments } => long::trial(root, "bench workers", arguments),
         Benchmark::Rocketmq => long::trial(root, "bench rocketmq", &[]),
-        Benchmark::Leases { arguments } => leases::run(root, arguments),
-        Benchmark::State { arguments } => state::run(root, arguments),
     }
 }

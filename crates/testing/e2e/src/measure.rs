@@ -13,7 +13,7 @@ use tokio::time::{MissedTickBehavior, interval};
 pub const READ_KEY: &str = "steady/read";
 
 /// The key that it writes; the value is the time since the client's epoch, in microseconds.
-pub const WRITTEN_KEY: &str = "steady/written";
+const WRITTEN_KEY: &str = "steady/written";
 
 /// Times, in their order.
 #[derive(Clone, Debug, Default)]

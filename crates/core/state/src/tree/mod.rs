@@ -20,7 +20,7 @@
 //! the keys and thus the depth.
 //!
 //! # Performance
-//! Nearly all time goes into waiting for memory (`cargo xtask bench state`). These attempts gained nothing and were
+//! Nearly all time goes into waiting for memory. These attempts gained nothing and were
 //! taken out: fetching the end of a slot early; large pages for all memory; comparing labels without branches; slots of
 //! six words; walking the whole path once before an overwrite.
 
