@@ -5,15 +5,14 @@ mod client;
 mod ports;
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use test_kit::{MemberProcess, WAIT_TIMEOUT, Wait};
 
 use self::client::Client;
 use crate::long::must_succeed;
@@ -28,12 +27,6 @@ const LINES: [(&str, &str, &str); 2] = [
     ),
     ("crates/conclave/src/protocols.rs", "&rocketmq::FRONT_END", "&rocketmq::FRONT_END, &example_protocol::FRONT_END"),
 ];
-
-/// How long a client waits for anything.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     let search = ["grep", "-l", "-E", "example[-_]protocol", "--", "crates/core", "crates/frame", "crates/conclave"];
@@ -90,13 +83,8 @@ struct Configured {
 
 /// Lets `conclave dev` choose ports and write the configuration files, and takes away the data of that start.
 fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
-    let mut dev = Command::new(program);
-    dev.args(["dev", "--json", "--members", "3", "--data"]).arg(data);
-    dev.args(["--parent", &std::process::id().to_string()]).stdout(Stdio::piped());
-    let mut dev = Running(dev.spawn().context("conclave dev cannot be started")?);
-    let mut ready = String::new();
-    BufReader::new(dev.0.stdout.take().context("its output is piped")?).read_line(&mut ready)?;
-    drop(dev);
+    let (mut dev, ready) = MemberProcess::dev(&mut Command::new(program), data, 3, &[])?;
+    dev.stop();
     let ready: Value = serde_json::from_str(&ready).with_context(|| format!("conclave dev printed {ready:?}"))?;
     let members = ready["members"].as_array().context("conclave dev printed no members")?;
     let configured = members.iter().map(|member| {
@@ -116,20 +104,20 @@ fn configured(program: &Path, data: &Path) -> anyhow::Result<Vec<Configured>> {
 fn check_ensemble(members: &[Configured], program: &Path, without: &Path) -> anyhow::Result<()> {
     let [first, second, third] = members else { bail!("{} members instead of 3", members.len()) };
     let certificate = enable_tls(&first.configuration)?;
-    let _first = serve(program, &first.configuration)?;
-    let _second = serve(program, &second.configuration)?;
+    let _first = MemberProcess::serve(&mut Command::new(program), &first.configuration);
+    let _second = MemberProcess::serve(&mut Command::new(program), &second.configuration);
     let text = fs::read_to_string(&third.configuration)?;
     let unaware = third.configuration.with_extension("without-counter.toml");
     fs::write(&unaware, text.lines().filter(|line| !line.starts_with("counter")).collect::<Vec<_>>().join("\n"))?;
-    let old = serve(without, &unaware)?;
+    let mut old = MemberProcess::serve(&mut Command::new(without), &unaware);
 
     let mut adder = Client::of(&first.counter)?;
     let mut watcher = Client::of(&second.watch)?;
     ensure!(watcher.ask("watch visits")? == "watching visits", "the watch was refused");
     let refusal = ask_while(&mut adder, "add visits 3", "no leader")?;
     ensure!(refusal.contains("does not support"), "beside a member without the counter, add gave {refusal}");
-    drop(old);
-    let _third = serve(program, &third.configuration)?;
+    old.stop();
+    let _third = MemberProcess::serve(&mut Command::new(program), &third.configuration);
     // The leader has yet to hear of the third member's new program.
     let total = ask_while(&mut adder, "add visits 3", "error: not applied")?;
     ensure!(total == "3", "the total is {total}, not 3");
@@ -160,7 +148,7 @@ fn check_view(program: &Path, admin: &str) -> anyhow::Result<()> {
         [("/metrics/counter", "\ncounter_counters 1\n"), ("/view/counter/resources/counters", "\"visits\"")]
     {
         let mut stream = TcpStream::connect(admin)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         write!(stream, "GET {path} HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n")?;
         let mut page = String::new();
         stream.read_to_string(&mut page)?;
@@ -182,42 +170,14 @@ fn enable_tls(configuration: &Path) -> anyhow::Result<PathBuf> {
 
 /// Sends a line again for as long as the answer contains `refusal`.
 fn ask_while(client: &mut Client, line: &str, refusal: &str) -> anyhow::Result<String> {
-    wait_for(|| match client.ask(line) {
+    Wait::new(line).until(|| match client.ask(line) {
         Ok(answer) if answer.contains(refusal) => bail!("{line} gave {answer}"),
         answer => Ok(answer),
     })?
-}
-
-/// Repeats an attempt until it succeeds. After [`TIMEOUT`], its error counts.
-fn wait_for<T>(mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match attempt() {
-            Err(_) if Instant::now() < deadline => std::thread::sleep(PAUSE),
-            result => return result,
-        }
-    }
 }
 
 /// The output of a command of the program.
 fn output(program: &Path, arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new(program).args(arguments).stderr(Stdio::inherit()).output()?;
     Ok(String::from_utf8(output.stdout)?)
-}
-
-fn serve(program: &Path, configuration: &Path) -> anyhow::Result<Running> {
-    let mut member = Command::new(program);
-    member.args(["serve", "--parent", &std::process::id().to_string(), "--config"]).arg(configuration);
-    Ok(Running(member.stderr(Stdio::null()).spawn().context("a member cannot be started")?))
-}
-
-/// A process that is told to stop when its owner goes. Its ports are free afterwards.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
-        let _ = self.0.wait();
-    }
 }

@@ -1,6 +1,6 @@
 //! Every script of the project, in Rust: `cargo xtask test` runs the tests, and `cargo xtask tidy` checks the repository.
 //!
-//! It knows the repository's layout and the commands of its tools; it links no crate of the project.
+//! It knows the repository's layout and the commands of its tools; it links no crate of the product.
 
 mod bench;
 mod cargo;

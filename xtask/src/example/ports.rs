@@ -2,15 +2,14 @@
 //! `preflight` all know it, although no file states its address.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
+use test_kit::MemberProcess;
 
-use super::Running;
 use super::client::Client;
 
 /// The second port in errors.
@@ -18,12 +17,7 @@ const WATCH_PORT: &str = "members.counter of m1, port watch at +1000";
 
 /// Checks `program`, which has the example protocol, with a member in the folder `data`.
 pub(super) fn check(program: &Path, data: &Path) -> anyhow::Result<()> {
-    let mut dev = Command::new(program);
-    dev.args(["dev", "--json", "--members", "1", "--set", "counter.connections=2", "--data"]).arg(data);
-    dev.args(["--parent", &std::process::id().to_string()]).stdout(Stdio::piped());
-    let mut dev = Running(dev.spawn().context("conclave dev cannot be started")?);
-    let mut ready = String::new();
-    BufReader::new(dev.0.stdout.take().context("its output is piped")?).read_line(&mut ready)?;
+    let (mut dev, ready) = MemberProcess::dev(&mut Command::new(program), data, 1, &["counter.connections=2"])?;
     let ready: Value = serde_json::from_str(&ready).with_context(|| format!("conclave dev printed {ready:?}"))?;
     let text =
         |name: &str| ready["members"][0][name].as_str().with_context(|| format!("conclave dev printed no {name}"));
@@ -38,7 +32,7 @@ pub(super) fn check(program: &Path, data: &Path) -> anyhow::Result<()> {
     let counter = format!("counter={watch}");
     let addresses = ["--set", "peer=127.0.0.1:1", "--set", "admin=127.0.0.1:2", "--set", &counter];
     refuses(program, &[&["member", "add", "m2", "--admin", admin], &addresses[..]].concat())?;
-    drop(dev);
+    dev.stop();
 
     let overlapping = format!("{file}.overlapping");
     fs::write(&overlapping, fs::read_to_string(file)?.replace(&format!("{admin:?}"), &format!("{watch:?}")))?;

@@ -78,7 +78,7 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
         for dependency in ours {
             let other = folder(root, &dependency["path"]);
             let is_simulation = other == SIM && layer_of(name) == "protocols" && dependency["kind"] == "dev";
-            let is_for_tests = dependency["kind"] == "dev" || layer_of(name) == "testing";
+            let is_for_tests = dependency["kind"] == "dev" || matches!(layer_of(name), "testing" | "xtask");
             let is_exception = is_simulation || other == WORKSPACE_HACK || (other == TEST_KIT && is_for_tests);
             let is_below = may_use.contains(&other) || may_use.contains(&layer_of(other));
             if (!is_exception && !is_below) || (other == CONSOLE && name != "conclave") {

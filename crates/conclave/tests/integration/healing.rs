@@ -56,9 +56,8 @@ fn check(victim: &(String, String), others: &[(String, String)]) {
 #[test]
 fn a_member_whose_bit_turned_notices_and_heals_whether_it_follows_or_leads() {
     let folder = tempfile::tempdir().expect("a folder");
-    // Nobody else leads because the machine is busy.
-    let steady = ["timing.election_min=4s", "timing.election_max=6s"];
-    let (_dev, line) = MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), 3, &steady);
+    let (_dev, line) =
+        MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), 3, &[]).expect("the members start");
     let ready: Value = serde_json::from_str(&line).expect("it is JSON");
     let admins: Vec<(String, String)> = ready["members"]
         .as_array()

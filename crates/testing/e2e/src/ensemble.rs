@@ -1,7 +1,6 @@
 //! An ensemble of real processes: started by `conclave dev`, killed and brought back by name.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -9,16 +8,12 @@ use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
-use test_kit::Wait;
+use test_kit::{MemberProcess, PATIENT, STEADY, Wait};
 
-use crate::process::{self, Process};
-use crate::{admin, binary, free_addresses};
+use crate::{admin, binary, free_addresses, process};
 
 /// How a member ends that was removed.
 const REMOVED: i32 = 4;
-
-/// Settings with which no stall of a busy machine makes another member the leader. Who is killed is missed as soon as ever.
-pub const STEADY: [&str; 2] = ["timing.election_min=4s", "timing.election_max=6s"];
 
 /// One member, as `conclave dev --json` describes it.
 #[derive(Clone, Debug, Default)]
@@ -65,54 +60,21 @@ impl Member {
 /// An ensemble in a folder of its own. Everything is stopped and removed when it is dropped; members' logs are shown then
 /// if a test is failing.
 pub struct Ensemble {
-    dev: Process,
+    dev: MemberProcess,
     members: Vec<Member>,
     /// What `conclave dev --json` said.
     ready: Value,
     /// Members that were brought back by hand.
-    by_hand: BTreeMap<String, Process>,
+    by_hand: BTreeMap<String, MemberProcess>,
     /// What members that are started from now on run, and what `conclave member` is run by.
     program: PathBuf,
     folder: TempDir,
 }
 
-/// Starts `conclave dev` with its data in `data` and these further options.
-///
-/// # Errors
-/// Fails if the binary cannot be started.
-pub fn dev(data: &Path, options: &[&str]) -> anyhow::Result<Process> {
-    dev_by(&binary(), data, options)
-}
-
-fn dev_by(program: &Path, data: &Path, options: &[&str]) -> anyhow::Result<Process> {
-    let errors = File::create(data.with_extension("errors"))?;
-    let mut command = Command::new(program);
-    command.arg("dev").arg("--data").arg(data).args(options).stderr(errors);
-    Process::start("conclave dev", bound_to_us(&mut command))
-}
-
-/// Starts `conclave serve` with this configuration file, its errors going to `log`.
-///
-/// # Errors
-/// Fails if the binary cannot be started or the log not be written.
-pub fn serve(config: &Path, log: &Path) -> anyhow::Result<Process> {
-    serve_by(&binary(), config, log)
-}
-
-/// The same, by this program instead of [`binary`].
-///
-/// # Errors
-/// Fails if the program cannot be started or the log not be written.
-pub fn serve_by(program: &Path, config: &Path, log: &Path) -> anyhow::Result<Process> {
-    let log = OpenOptions::new().create(true).append(true).open(log)?;
-    let mut command = Command::new(program);
-    command.arg("serve").arg("--config").arg(config).stderr(log);
-    Process::start("conclave serve", bound_to_us(&mut command))
-}
-
-/// The process dies with the thread that starts it, even if that is killed outright.
-fn bound_to_us(command: &mut Command) -> &mut Command {
-    command.arg("--parent").arg(std::process::id().to_string())
+/// [`MemberProcess::serve`] with the program under test.
+#[must_use]
+pub fn serve(config: &Path) -> MemberProcess {
+    MemberProcess::serve(&mut Command::new(binary()), config)
 }
 
 /// Reads the line that `conclave dev --json` prints when all is ready.
@@ -147,7 +109,7 @@ pub fn members(line: &str) -> anyhow::Result<Vec<Member>> {
 }
 
 impl Ensemble {
-    /// Starts that many members and waits until they serve. Nobody else leads because the machine is busy.
+    /// Starts that many members with the [`PATIENT`] settings, and waits until they serve.
     ///
     /// # Errors
     /// Fails if they do not.
@@ -160,6 +122,14 @@ impl Ensemble {
     /// # Errors
     /// Fails if they do not serve.
     pub fn start_with(count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
+        Ensemble::start_as_shipped(count, &[PATIENT, settings].concat())
+    }
+
+    /// The same for a test that waits for the product's deadlines, such as those without a quorum. Only the elections are patient.
+    ///
+    /// # Errors
+    /// Fails if they do not serve.
+    pub fn start_with_deadlines(count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
         Ensemble::start_as_shipped(count, &[&STEADY, settings].concat())
     }
 
@@ -168,39 +138,24 @@ impl Ensemble {
     /// # Errors
     /// Fails if they do not serve.
     pub fn start_as_shipped(count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
-        Ensemble::start_in(tempfile::tempdir()?, count, settings)
+        Ensemble::start_all(&binary(), tempfile::tempdir()?, count, settings)
     }
 
-    /// The same as [`Ensemble::start_with`], by this program instead of [`binary`].
-    ///
-    /// # Errors
-    /// Fails if they do not serve.
-    pub fn start_by(program: &Path, count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
-        Ensemble::start_all(program, tempfile::tempdir()?, count, &[&STEADY, settings].concat())
-    }
-
-    /// The same, with everything in this folder.
+    /// [`Ensemble::start_with`], with everything in this folder.
     ///
     /// # Errors
     /// Fails if they do not serve.
     pub fn start_in(folder: TempDir, count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
-        Ensemble::start_all(&binary(), folder, count, settings)
+        Ensemble::start_all(&binary(), folder, count, &[PATIENT, settings].concat())
     }
 
-    /// The same, by this program.
+    /// [`Ensemble::start_as_shipped`], by this program and in this folder.
     ///
     /// # Errors
     /// Fails if they do not serve.
     pub fn start_all(program: &Path, folder: TempDir, count: usize, settings: &[&str]) -> anyhow::Result<Ensemble> {
         let data = folder.path().join("ensemble");
-        let count = count.to_string();
-        let mut options = vec!["--json", "--members", &count, "--fresh"];
-        options.extend(settings.iter().flat_map(|setting| ["--set", setting]));
-        let mut dev = dev_by(program, &data, &options)?;
-        let line = dev.wait_for_line("line of JSON", |_| true).map_err(|error| {
-            let errors = std::fs::read_to_string(data.with_extension("errors")).unwrap_or_default();
-            error.context(errors)
-        })?;
+        let (dev, line) = MemberProcess::dev_as_shipped(&mut Command::new(program), &data, count, settings)?;
         let members = members(&line)?;
         let ready = serde_json::from_str(&line)?;
         let program = program.to_owned();
@@ -229,8 +184,9 @@ impl Ensemble {
     }
 
     /// The process of `conclave dev`.
-    pub fn dev(&mut self) -> &mut Process {
-        &mut self.dev
+    #[must_use]
+    pub fn dev(&self) -> &MemberProcess {
+        &self.dev
     }
 
     /// The folder that holds data, configurations and logs.
@@ -304,13 +260,8 @@ impl Ensemble {
     /// # Errors
     /// Fails if it was not there.
     pub fn kill(&mut self, name: &str) -> anyhow::Result<()> {
-        let number = self.member(name).pid;
-        process::send(number, Signal::KILL)?;
-        match self.by_hand.remove(name) {
-            Some(process) => drop(process),
-            None => process::wait_gone(number)?,
-        }
-        Ok(())
+        process::send(self.member(name).pid, Signal::KILL)?;
+        self.forget(name)
     }
 
     /// A member ended in order, as it was told to: waits until it is gone.
@@ -318,11 +269,9 @@ impl Ensemble {
     /// # Errors
     /// Fails if it is still there after a while.
     pub fn forget(&mut self, name: &str) -> anyhow::Result<()> {
-        let number = self.member(name).pid;
-        match self.by_hand.remove(name) {
-            Some(mut process) => process.ended().map(|_| ()),
-            None => process::wait_gone(number),
-        }
+        process::wait_gone(self.member(name).pid)?;
+        self.by_hand.remove(name);
+        Ok(())
     }
 
     /// Brings a member back as `conclave dev` says: `conclave serve --config FILE`. Waits until it answers.
@@ -340,8 +289,8 @@ impl Ensemble {
     pub fn restart_together(&mut self, names: &[&str]) -> anyhow::Result<()> {
         for &name in names {
             let member = self.members.iter_mut().find(|member| member.name == name).context("no such member")?;
-            let process = serve_by(&self.program, &member.config, &member.config.with_extension("log"))?;
-            member.pid = process.number();
+            let process = MemberProcess::serve_as_written(&mut Command::new(&self.program), &member.config);
+            member.pid = process.id();
             self.by_hand.insert(name.to_owned(), process);
         }
         for &name in names {
@@ -500,7 +449,7 @@ impl Ensemble {
         let gone = self.member(name).clone();
         match self.by_hand.remove(name) {
             Some(mut process) => {
-                let (status, _) = process.ended()?;
+                let status = process.wait_for_exit("the end of a removed member");
                 ensure!(status.code() == Some(REMOVED), "{name} was removed and ended with {status}");
             }
             None => process::wait_gone(gone.pid)?,
@@ -515,11 +464,12 @@ impl Ensemble {
     /// Fails if anything does not end well.
     pub fn stop(mut self) -> anyhow::Result<()> {
         for (name, mut process) in std::mem::take(&mut self.by_hand) {
-            process.signal(Signal::TERM)?;
-            process.finish().context(name)?;
+            let status = process.stop();
+            ensure!(status.success(), "{name} ended with {status}");
         }
-        self.dev.signal(Signal::TERM)?;
-        self.dev.finish()
+        let status = self.dev.stop();
+        ensure!(status.success(), "conclave dev ended with {status}:\n{}", self.dev.log());
+        Ok(())
     }
 
     /// The ends of all members' logs, for the report of a failure.
@@ -550,9 +500,9 @@ impl Drop for Ensemble {
             // A report that cannot be written is lost; the test fails all the same.
             let _ = writeln!(std::io::stderr(), "{}", self.logs());
         }
-        // The members go with dev; the folder is removed only after them. What is gone already cannot be signalled.
+        // The members go with dev; the folder is removed only after them.
         self.by_hand.clear();
-        let _ = self.dev.signal(Signal::KILL);
+        self.dev.kill();
         for member in &self.members {
             let _ = process::wait_gone(member.pid);
         }

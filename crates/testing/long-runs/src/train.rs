@@ -10,9 +10,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use conclave_e2e::binary;
 use conclave_e2e::certificates::certificates;
-use conclave_e2e::ensemble::{Ensemble, STEADY};
+use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::process::{self, output_of};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use test_kit::PATIENT;
 
 use crate::bench::{eureka, nacos, neighbours, redis, rocketmq};
 use crate::command_line::{numbers, say};
@@ -52,8 +53,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
     certificates(folder.path(), &[])?;
     let files = [("certificate", "server.crt"), ("key", "server.key"), ("authorities", "ca.crt")];
     let tls = files.map(|(key, file)| format!("peers.tls_{key}={}", folder.path().join(file).display()));
-    neighbours::training::lone_requests(&[&STEADY[..], &tls.each_ref().map(String::as_str)].concat(), round)?;
-    neighbours::training::large_requests(&STEADY)
+    neighbours::training::lone_requests(&[PATIENT, &tls.each_ref().map(String::as_str)].concat(), round)?;
+    neighbours::training::large_requests(PATIENT)
 }
 
 /// Saves a backup, and lets a member read its snapshot and its log again.

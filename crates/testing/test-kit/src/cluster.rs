@@ -10,19 +10,20 @@ use node::{Limits, MemberAddress, NodeId, Options, Protocol, Timing};
 use settings::Section;
 use tempfile::TempDir;
 
-use crate::{Member, WAIT_TIMEOUT, free_address, wait_for_status};
+use crate::patience::patient_keys;
+use crate::{Member, PATIENT_TIMEOUT, free_address, wait_for_status};
 
-/// No stall of a busy machine makes another member the leader, so no outcome is unknown.
+/// Half of [`STEADY`](crate::STEADY), because each test waits that long for its first leader.
 const STEADY: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_secs(2),
     election_max: Duration::from_secs(3),
 };
 
-/// Limits under which no stall of the machine makes a request time out.
+/// The default limits with the timeouts of [`PATIENT`](crate::PATIENT). A test's own limits start from these.
 #[must_use]
-pub fn long_timeouts() -> Limits {
-    Limits { request_timeout: WAIT_TIMEOUT, ..Limits::default() }
+pub fn patient_limits() -> Limits {
+    Limits { request_timeout: PATIENT_TIMEOUT, ..Limits::default() }
 }
 
 /// The entry of the member `m{id}` in a list of members, without client addresses.
@@ -31,7 +32,7 @@ pub fn member_address(id: u64, peer: &str) -> MemberAddress {
     MemberAddress { id: NodeId(id), name: format!("m{id}"), peer: peer.into(), client: BTreeMap::new(), priority: 0 }
 }
 
-/// The options of a founding member, with default limits and long election timeouts.
+/// The options of a founding member, with patient timeouts.
 #[must_use]
 pub fn member_options(id: u64, data: &Path, members: &[MemberAddress]) -> Options {
     Options {
@@ -43,7 +44,7 @@ pub fn member_options(id: u64, data: &Path, members: &[MemberAddress]) -> Option
         encryption: None,
         data: data.to_owned(),
         timing: STEADY,
-        limits: Limits::default(),
+        limits: patient_limits(),
     }
 }
 
@@ -82,11 +83,14 @@ impl Plan {
         self.protocols.push(protocol);
     }
 
-    /// Replaces the settings of the last front end by the defaults and these keys. The last value of a key wins.
+    /// Replaces the settings of the last front end by the patient defaults and these keys. The last value of a key wins.
     pub fn set_keys(&mut self, keys: &[(&str, &str)]) {
         let planned = self.front_ends.last_mut().expect("the member has a front end");
         planned.settings = (planned.front_end.settings)();
-        for (key, value) in keys {
+        let section = format!("{}.", planned.front_end.name);
+        let mut all: Vec<(&str, &str)> = patient_keys().filter(|(key, _)| key.starts_with(&section)).collect();
+        all.extend(keys);
+        for (key, value) in all {
             planned.settings.read(key, value).unwrap_or_else(|error| panic!("{key} = {value}: {error}"));
         }
         let protocol = (planned.front_end.protocol)(&planned.settings);
@@ -143,7 +147,7 @@ impl Cluster {
         self
     }
 
-    /// Sets the limits of all members.
+    /// Sets the limits of all members. Derive them from [`patient_limits`].
     pub fn limits(mut self, limits: Limits) -> Cluster {
         self.plans.iter_mut().for_each(|plan| plan.options.limits = limits);
         self

@@ -1,4 +1,4 @@
-//! Support for the tests of all crates (development only). It knows no protocol.
+//! Support for the tests of all crates (development only). It depends on no protocol.
 //!
 //! The feature `cluster` builds on `node` and `frontend`. Their unit tests cannot use it: they are a second copy of those crates.
 
@@ -14,6 +14,7 @@ mod logs;
 mod member;
 #[cfg(feature = "cluster")]
 pub mod notes;
+mod patience;
 mod ports;
 mod process;
 mod random;
@@ -22,13 +23,14 @@ mod wait;
 #[cfg(feature = "cluster")]
 pub use authority::Authority;
 #[cfg(feature = "cluster")]
-pub use cluster::{Cluster, Plan, PlannedFrontEnd, long_timeouts, member_address, member_options};
+pub use cluster::{Cluster, Plan, PlannedFrontEnd, member_address, member_options, patient_limits};
 #[cfg(feature = "cluster")]
 pub use http::HttpAnswer;
 #[cfg(feature = "cluster")]
 pub use logs::{capture_log, line_with};
 #[cfg(feature = "cluster")]
 pub use member::{Member, wait_for_status, within};
+pub use patience::{PATIENT, PATIENT_TIMEOUT, STEADY, with_patience};
 pub use ports::{free_address, occupy};
 pub use process::{MemberProcess, http_request};
 pub use random::Random;

@@ -34,7 +34,7 @@ impl Protocol for Notes {
 /// Limits with segments of 1 MiB, for notes of less than 64 KiB.
 #[must_use]
 pub fn small_limits() -> Limits {
-    Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..Limits::default() }
+    Limits { segment_bytes: 1 << 20, entry_bytes: 64 << 10, change_bytes: 64 << 10, ..crate::patient_limits() }
 }
 
 /// This protocol alone.

@@ -3,10 +3,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
+use test_kit::{MemberProcess, Wait, with_patience};
 
 use super::script;
 use crate::package::output;
@@ -17,8 +17,6 @@ use crate::screen::say;
 const MEMBERS: [(&str, &str); 3] = [("m1", "10.0.0.1"), ("m2", "10.0.0.2"), ("m3", "10.0.0.3")];
 /// The data folder of the example.
 pub(super) const DATA: &str = "/var/lib/conclave";
-/// How long a member may take to become ready, or a cluster to elect its leader.
-const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// For etcd, ZooKeeper, Redis and Nacos: a command that writes `$VALUE` under `$KEY`, and one that prints it on a line of its own.
 const CLIENTS: [[&str; 2]; 4] = [
@@ -31,9 +29,9 @@ const CLIENTS: [[&str; 2]; 4] = [
     ],
 ];
 
-/// The example as the file of a member.
+/// The example as the file of a member, with patient timeouts.
 pub(super) fn for_member(example: &str, member: &str) -> String {
-    example.replace("\nmember = \"m1\"", &format!("\nmember = \"{member}\""))
+    with_patience(example).replace("\nmember = \"m1\"", &format!("\nmember = \"{member}\""))
 }
 
 /// Writes the file of a member whose data lie in the current folder, and returns its name.
@@ -61,14 +59,14 @@ pub(super) fn run(command: impl Fn(&str) -> anyhow::Result<Command>) -> anyhow::
     cluster.stop()
 }
 
-/// The processes of [`MEMBERS`]. After an error they end with the namespace.
+/// The processes of [`MEMBERS`].
 pub(super) struct Cluster {
-    pub(super) members: Vec<Child>,
+    pub(super) members: Vec<MemberProcess>,
 }
 
 impl Cluster {
     pub(super) fn start(command: &impl Fn(&str) -> anyhow::Result<Command>) -> anyhow::Result<Self> {
-        let members = MEMBERS.iter().map(|(name, _)| spawn(&mut command(name)?));
+        let members = MEMBERS.iter().map(|(name, _)| Ok(MemberProcess::spawn(&mut command(name)?)));
         let mut members = members.collect::<anyhow::Result<Vec<_>>>()?;
         members.iter_mut().zip(MEMBERS).try_for_each(|(member, (_, host))| wait_until_ready(member, host))?;
         Ok(Self { members })
@@ -79,12 +77,11 @@ impl Cluster {
         let old = leader()?;
         let (name, host) = MEMBERS[old];
         write("before", MEMBERS[(old + 1) % MEMBERS.len()].1)?;
-        self.members[old].kill()?;
-        self.members[old].wait()?;
+        self.members[old].kill();
         let (successor, other_host) = MEMBERS[leader()?];
         check("before", other_host)?;
         write("after", other_host)?;
-        self.members[old] = spawn(&mut command(name)?)?;
+        self.members[old] = MemberProcess::spawn(&mut command(name)?);
         wait_until_ready(&mut self.members[old], host)?;
         check("after", host)?;
         say(&format!(
@@ -96,10 +93,6 @@ impl Cluster {
     pub(super) fn stop(mut self) -> anyhow::Result<()> {
         self.members.iter_mut().try_for_each(stop)
     }
-}
-
-pub(super) fn spawn(command: &mut Command) -> anyhow::Result<Child> {
-    command.spawn().with_context(|| format!("cannot start {command:?}"))
 }
 
 fn client(command: &str, key: &str, host: &str) -> anyhow::Result<String> {
@@ -123,35 +116,24 @@ fn leader() -> anyhow::Result<usize> {
     // The fifth column is "is leader".
     let status = |host| client("etcdctl --endpoints $HOST:2379 endpoint status", "", host);
     let leads = |host| is_ready(host) && status(host).is_ok_and(|line| line.split(", ").nth(4) == Some("true"));
-    wait_for("a leader", || Ok(MEMBERS.iter().position(|(_, host)| leads(host))))
+    Wait::new("a leader").until(|| MEMBERS.iter().position(|(_, host)| leads(host)))
 }
 
 fn is_ready(host: &str) -> bool {
     client("curl --fail --silent --max-time 5 $HOST:7281/health", "", host).is_ok()
 }
 
-pub(super) fn wait_until_ready(member: &mut Child, host: &str) -> anyhow::Result<()> {
-    wait_for(&format!("the member at {host}"), || match member.try_wait()? {
+pub(super) fn wait_until_ready(member: &mut MemberProcess, host: &str) -> anyhow::Result<()> {
+    let ask = || match member.exit_status() {
         Some(status) => bail!("the member at {host} has ended: {status}"),
-        None => Ok(is_ready(host).then_some(())),
-    })
-}
-
-fn wait_for<T>(subject: &str, mut look: impl FnMut() -> anyhow::Result<Option<T>>) -> anyhow::Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = look()? {
-            return Ok(found);
-        }
-        ensure!(Instant::now() < deadline, "the wait for {subject} timed out after {TIMEOUT:?}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+        None => Ok(is_ready(host)),
+    };
+    Wait::new(&format!("the member at {host}")).poll(ask, |is_ready| *is_ready).map(drop)
 }
 
 /// Stops a member as systemd does.
-pub(super) fn stop(member: &mut Child) -> anyhow::Result<()> {
-    rustix::process::kill_process(rustix::process::Pid::from_child(member), rustix::process::Signal::TERM)?;
-    let status = member.wait()?;
+pub(super) fn stop(member: &mut MemberProcess) -> anyhow::Result<()> {
+    let status = member.stop();
     ensure!(status.success(), "a member ends with {status} after SIGTERM");
     Ok(())
 }

@@ -4,9 +4,10 @@ use std::fs;
 use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
+use test_kit::{MemberProcess, with_patience};
 
 use super::cluster::{self, Cluster, DATA};
 use super::shell;
@@ -45,6 +46,7 @@ pub(super) fn run(root: &Path) -> anyhow::Result<()> {
     shell(&format!("systemd-analyze verify --man=no {UNIT} conclave@second.service"))?;
     save_backup()?;
     shell(&restore)?;
+    fs::write(CONFIGURATION, with_patience(&read(CONFIGURATION)?))?;
     for other in ["m2", "m3"] {
         shell(&restore.replace(CONFIGURATION, &cluster::configure(&read(CONFIGURATION)?, other)?))?;
     }
@@ -66,7 +68,7 @@ fn serve(configuration: &str) -> Command {
 
 fn save_backup() -> anyhow::Result<()> {
     fs::write("old.toml", OLD_MEMBER)?;
-    let mut old = cluster::spawn(&mut serve("old.toml"))?;
+    let mut old = MemberProcess::spawn(&mut serve("old.toml"));
     cluster::wait_until_ready(&mut old, "old.test")?;
     shell("etcdctl --endpoints old.test:2379 put greeting hello")?;
     shell("conclave snapshot save --admin old.test:7281 backup.snapshot")?;
@@ -88,7 +90,7 @@ fn unit() -> anyhow::Result<Command> {
 }
 
 /// The member of the unit owns its data, has all ports, and serves the data of the backup.
-fn check_member(member: &Child) -> anyhow::Result<()> {
+fn check_member(member: &MemberProcess) -> anyhow::Result<()> {
     let user = fs::metadata(format!("/proc/{}", member.id()))?.uid();
     ensure!(user != 0, "the member runs as root");
     shell(&format!("test -z \"$(find {DATA} ! -uid {user})\""))?;

@@ -66,7 +66,8 @@ impl Ensemble {
     /// Plans so many members with small limits, and starts none of them.
     pub(crate) fn plan(count: usize) -> Ensemble {
         let folder = tempfile::tempdir().expect("a folder");
-        let (dev, line) = MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), count, &SMALL);
+        let (dev, line) = MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), count, &SMALL)
+            .expect("the members start");
         let ready: Value = serde_json::from_str(&line).expect("it is JSON");
         let members = ready["members"].as_array().expect("members").iter().map(|member| {
             let text = |field: &str| member[field].as_str().expect("a text").to_owned();

@@ -323,9 +323,7 @@ fn falls_behind(scenario: &mut Scenario) -> usize {
 
 #[test]
 fn what_was_acknowledged_outlives_a_death_at_every_step_of_a_snapshots_way() {
-    // The armed member must still lead when the snapshot is due, also after a stall.
-    let steady = "\n[timing]\nelection_min = \"4s\"\nelection_max = \"6s\"\n";
-    let mut scenario = Scenario::start(3, |ensemble| (0..3).for_each(|place| ensemble.configure(place, steady)));
+    let mut scenario = Scenario::start(3, |_| {});
     for site in RECEIVING {
         let place = falls_behind(&mut scenario);
         scenario.dies_on_the_way_back(place, site);

@@ -42,7 +42,7 @@ struct Served {
 
 /// The only member of an ensemble, which serves all protocols.
 async fn start() -> anyhow::Result<(Member, Vec<Served>)> {
-    let mut cluster = Cluster::of(1).limits(test_kit::long_timeouts());
+    let mut cluster = Cluster::of(1);
     let timeouts = long_timeouts();
     for &protocol in FRONT_ENDS {
         let keys = timeouts.iter().filter_map(|setting| setting.split_once('='));

@@ -10,21 +10,16 @@ use serde_json::Value;
 use test_kit::{MemberProcess, eventually};
 
 use super::connection::Connection;
-use super::member::long_timeouts;
 use super::protocols::FRONT_ENDS;
 use crate::{conclave, status};
-
-/// No stall of a busy machine starts an election. A killed leader is missed at once, because its connections close.
-const STEADY: [&str; 2] = ["timing.election_min=4s", "timing.election_max=6s"];
 
 const VALUE_BYTES: usize = 100;
 
 #[tokio::test]
 async fn each_protocol_keeps_its_writes_and_takes_more_after_the_leader_is_killed() {
     let folder = tempfile::tempdir().expect("a folder");
-    let timeouts = long_timeouts();
-    let settings: Vec<&str> = timeouts.iter().map(String::as_str).chain(STEADY).collect();
-    let (_dev, line) = MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), 3, &settings);
+    let (_dev, line) =
+        MemberProcess::dev(&mut conclave(), &folder.path().join("ensemble"), 3, &[]).expect("the members start");
     let mut members = serde_json::from_str::<Value>(&line).expect("it is JSON")["members"].take();
     let members = members.as_array_mut().expect("it is a list");
 

@@ -14,9 +14,7 @@ use super::BUDGET_BYTES;
 use super::connection::Connection;
 use super::protocols::FRONT_ENDS;
 
-/// Small limits, and timeouts that no stall of a busy machine reaches.
-const SETTINGS: [&str; 3] =
-    ["limits.history_bytes=4MiB", "limits.request_timeout=10m", "limits.first_byte_timeout=10m"];
+const SMALL_HISTORY: &str = "limits.history_bytes=4MiB";
 
 /// The protocols' own timeouts at an hour, or as long as their keys allow. No client is then served only because another one timed out.
 pub(crate) fn long_timeouts() -> Vec<String> {
@@ -63,12 +61,11 @@ impl Member {
         let folder = tempfile::tempdir()?;
         let program = std::env::var_os("CONCLAVE_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_conclave").into());
         let budget = format!("limits.client_memory_bytes={BUDGET_BYTES}B");
-        let key = |setting: &str| setting.split('=').next().map(str::to_owned);
         let timeouts = long_timeouts();
-        let usual = SETTINGS.into_iter().chain(timeouts.iter().map(String::as_str)).chain([budget.as_str()]);
-        let kept = usual.filter(|usual| settings.iter().all(|setting| key(setting) != key(usual)));
-        let settings: Vec<&str> = kept.chain(settings.iter().copied()).collect();
-        let (dev, line) = MemberProcess::dev(&mut Command::new(program), &folder.path().join("ensemble"), 1, &settings);
+        let mut all = vec![SMALL_HISTORY, &budget];
+        all.extend(timeouts.iter().map(String::as_str));
+        all.extend(settings);
+        let (dev, line) = MemberProcess::dev(&mut Command::new(program), &folder.path().join("ensemble"), 1, &all)?;
         let described = serde_json::from_str::<Value>(&line)?["members"][0].take();
         Ok(Member { _dev: dev, described, keys: 0.into(), shared: None, _folder: folder })
     }

@@ -28,7 +28,7 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
     let mut solo = SingleMember::new();
     let pages = test_kit::free_address();
     solo.sections = format!(
-        "[etcd]\nmetrics_listen = {pages:?}\n[limits]\nfirst_byte_timeout = \"1h\"\nsegment_bytes = \"1MiB\"\n\
+        "[etcd]\nmetrics_listen = {pages:?}\n[limits]\nsegment_bytes = \"1MiB\"\n\
          entry_bytes = \"64KiB\"\nchange_bytes = \"64KiB\"\n"
     );
     solo.start("ulimit -n 512");
@@ -68,7 +68,7 @@ fn idle_connections_leave_files_for_the_log_the_other_protocols_and_the_probes()
 #[test]
 fn the_configured_limit_on_connections_applies_where_files_are_plenty() {
     let mut solo = SingleMember::new();
-    solo.sections = "[limits]\nfirst_byte_timeout = \"1h\"\nclient_connections = 32\n".to_owned();
+    solo.sections = "[limits]\nclient_connections = 32\n".to_owned();
     solo.start("true");
     let _idle = idle(&solo.addresses[ETCD], 40);
     wait_until("the refusals", || solo.metric("client_connections_refused_total", "etcd") == 14);
@@ -96,7 +96,7 @@ fn silent_connections_and_half_sent_admin_requests_are_closed() {
 #[test]
 fn bodies_on_the_admin_address_are_charged_to_the_budget() {
     let mut solo = SingleMember::new();
-    solo.sections = "[limits]\nfirst_byte_timeout = \"1h\"\nclient_memory_bytes = \"32MiB\"\n".to_owned();
+    solo.sections = "[limits]\nclient_memory_bytes = \"32MiB\"\n".to_owned();
     solo.start("true");
     let mut senders = idle(&solo.addresses[ADMIN], 5);
     for sender in &mut senders {
@@ -115,7 +115,6 @@ fn bodies_on_the_admin_address_are_charged_to_the_budget() {
 fn a_large_body_without_the_required_certificate_is_refused_before_its_end() {
     let mut solo = SingleMember::new();
     solo.certify();
-    solo.sections += "[limits]\nfirst_byte_timeout = \"1h\"\n";
     solo.start("true");
     let head = "POST /import HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: 1000000\r\n\r\n";
     // One byte more than the member takes uncharged. It reads them all, so no reset destroys the answer.

@@ -168,7 +168,8 @@ fn a_member_serves_and_stops_though_nobody_reads_its_log() {
     let mut solo = SingleMember::new();
     let mut program = conclave();
     program.env("CONCLAVE_MEMBER", "m1").stderr(OwnedFd::from(full));
-    solo.process = Some(MemberProcess::serve_uncaptured(&mut program, &solo.config()));
+    program.args(["serve", "--parent", &std::process::id().to_string(), "--config"]).arg(solo.config());
+    solo.process = Some(MemberProcess::spawn(&mut program));
     solo.wait_for_health();
     assert!(solo.stop().success());
 }

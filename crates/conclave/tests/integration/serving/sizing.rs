@@ -16,7 +16,7 @@ fn a_machine_with_many_cores_gets_a_bounded_number_of_threads() {
 #[tokio::test]
 async fn the_least_memory_takes_the_largest_writes_until_its_quota_refuses_them() {
     let mut solo = SingleMember::new();
-    solo.sections = "\n[limits]\nmemory_bytes = \"256MiB\"\nrequest_timeout = \"2m\"\n".to_owned();
+    solo.sections = "\n[limits]\nmemory_bytes = \"256MiB\"\n".to_owned();
     solo.start("true");
     let client = Client::new(&[&solo.addresses[ETCD]]);
     for taken in 0..32_u8 {

@@ -13,11 +13,11 @@ use member::roster::Roster;
 use node::{Limits, NodeId, Options, View, inspect_log, recover_from};
 use state::{HistoryError, LeaseId, State};
 use test_kit::notes::{TABLE, protocols};
-use test_kit::{member_address, member_options};
+use test_kit::{member_address, member_options, patient_limits};
 
 fn options(id: u64, data: &Path) -> Options {
     let members = [1, 2, 3].map(|id| member_address(id, &format!("m{id}:1")));
-    Options { limits: Limits { segment_bytes: 64 * 1024, ..Limits::default() }, ..member_options(id, data, &members) }
+    Options { limits: Limits { segment_bytes: 64 * 1024, ..patient_limits() }, ..member_options(id, data, &members) }
 }
 
 fn saved(file: &Path) -> View {

@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use conclave_backup::begin_at;
-use node::{Fatal, Handle, Limits, MemberAddress, MembershipChange, NodeId, Options, Running, Status, id_of, start};
+use node::{Fatal, Handle, MemberAddress, MembershipChange, NodeId, Options, Running, Status, id_of, start};
 use test_kit::notes::{NOTES, TABLE, protocols, small_limits};
-use test_kit::{WAIT_TIMEOUT, capture_log, free_address, member_address, member_options, wait_for_status, within};
+use test_kit::{capture_log, free_address, member_address, member_options, wait_for_status, within};
 
 fn options(id: u64, data: &Path, members: &[MemberAddress]) -> Options {
-    Options { limits: Limits { request_timeout: WAIT_TIMEOUT, ..small_limits() }, ..member_options(id, data, members) }
+    Options { limits: small_limits(), ..member_options(id, data, members) }
 }
 
 async fn run(options: &Options) -> Running {

@@ -23,8 +23,8 @@ fn operation(request: request_op::Request) -> RequestOp {
 
 #[tokio::test]
 async fn reads_exceed_the_limits_of_whole_responses() {
-    let options = EtcdOptions { max_gateway_answer_bytes: 1024, max_txn_answer_bytes: 1024, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { max_gateway_answer_bytes: 1024, max_txn_answer_bytes: 1024, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     fill(&live, 200, 6000).await;
     let transaction = format!(r#"{{"success":[{{"request_range":{ALL}}}]}}"#);
     for (path, request, keys) in
@@ -43,7 +43,7 @@ async fn reads_exceed_the_limits_of_whole_responses() {
 async fn a_response_in_pieces_equals_the_whole_one() {
     use request_op::Request::{RequestRange, RequestTxn};
     let mut live = TestServer::start().await;
-    let (address, _) = serve_on(&mut live.member, EtcdOptions { range_inline_keys: 0, ..EtcdOptions::default() }).await;
+    let (address, _) = serve_on(&mut live.member, EtcdOptions { range_inline_keys: 0, ..patient_options() }).await;
     let in_pieces = format!("http://{address}");
     fill(&live, 3, 200).await;
     live.put("leased", "", live.grant().await).await;
@@ -93,8 +93,8 @@ async fn a_client_may_wait_for_the_head_before_it_sends_a_stream() {
 
 #[tokio::test]
 async fn a_response_in_pieces_needs_permission_and_has_a_length_in_http_1_0() {
-    let options = EtcdOptions { range_inline_keys: 0, bcrypt_cost: 4, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { range_inline_keys: 0, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     live.put("b", "", 0).await;
     let mut socket = TcpStream::connect(live.url.trim_start_matches("http://")).await.unwrap();
     let length = body(&live.url, "POST", "/v3/kv/range", ALL).await.len();
@@ -122,7 +122,7 @@ async fn the_metrics_show_calls_of_the_gateway_and_the_quota_that_refuses_them()
     const OWN: [node::ProtocolQuota; 1] =
         [node::ProtocolQuota { protocol: conclave_etcd::PROTOCOL, name: "etcd", bytes: Some(1000) }];
     let live =
-        TestServer::start_with(EtcdOptions::default(), node::Limits { protocol_quotas: &OWN, ..long_timeouts() }).await;
+        TestServer::start_with(patient_options(), node::Limits { protocol_quotas: &OWN, ..patient_limits() }).await;
     body(&live.url, "POST", "/v3/kv/put", r#"{"key":"YQ=="}"#).await;
     let large = PutRequest { key: "b".into(), value: vec![0; 2000].into(), ..PutRequest::default() };
     within(live.kv().put(large)).await.unwrap_err();

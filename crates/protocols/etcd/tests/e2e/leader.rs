@@ -16,7 +16,7 @@ struct Pair {
 impl Pair {
     /// Starts the first alone.
     async fn begin(options: EtcdOptions, limits: node::Limits) -> Pair {
-        let mut plans = cluster(2, &EtcdOptions::default()).limits(limits).quick_elections().plans;
+        let mut plans = cluster(2, &patient_options()).limits(limits).quick_elections().plans;
         let mut first = plans[0].start().await;
         let (address, _) = serve_on(&mut first, options).await;
         Pair { address, first, second: plans.remove(1) }
@@ -74,7 +74,7 @@ fn assert_reached_a_leader<T>(answer: Result<T, Status>) {
 #[tokio::test]
 async fn what_comes_before_the_first_leader_waits_for_it() {
     let pair =
-        Pair::begin(EtcdOptions { leaderless_grace: Duration::ZERO, ..EtcdOptions::default() }, long_timeouts()).await;
+        Pair::begin(EtcdOptions { leaderless_grace: Duration::ZERO, ..patient_options() }, patient_limits()).await;
     let channel = pair.connect().await;
     let watches = [true, false].map(|insists| tokio::spawn(open_watch(channel.clone(), insists)));
     let put = PutRequest { key: "a".into(), ..PutRequest::default() };
@@ -96,8 +96,7 @@ async fn what_comes_before_the_first_leader_waits_for_it() {
 
 #[tokio::test]
 async fn clients_that_come_during_an_election_wait_for_its_end() {
-    let pair =
-        Pair::begin(EtcdOptions { leaderless_grace: WAIT_TIMEOUT, ..EtcdOptions::default() }, long_timeouts()).await;
+    let pair = Pair::begin(EtcdOptions { leaderless_grace: WAIT_TIMEOUT, ..patient_options() }, patient_limits()).await;
     let second = pair.second.start().await;
     pair.first.until_ready().await;
     let channel = pair.connect().await;
@@ -116,8 +115,8 @@ async fn clients_that_come_during_an_election_wait_for_its_end() {
 
 #[tokio::test]
 async fn a_watch_that_waited_in_vain_for_the_first_leader_is_refused() {
-    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..node::Limits::default() };
-    let pair = Pair::begin(EtcdOptions::default(), limits).await;
+    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..patient_limits() };
+    let pair = Pair::begin(patient_options(), limits).await;
     let channel = pair.connect().await;
     for insists in [true, false] {
         let refused = within(open_watch(channel.clone(), insists)).await.unwrap_err();
@@ -128,7 +127,7 @@ async fn a_watch_that_waited_in_vain_for_the_first_leader_is_refused() {
 
 #[tokio::test]
 async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancelled() {
-    let pair = Pair::begin(EtcdOptions::default(), long_timeouts()).await;
+    let pair = Pair::begin(patient_options(), patient_limits()).await;
     let second = pair.second.start().await;
     within(pair.first.handle().until_caught_up()).await;
     second.stop().await;
@@ -153,7 +152,7 @@ async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancell
 /// No layer below the services has a timer of its own, which would call the end a cancellation.
 #[tokio::test]
 async fn a_late_call_of_the_gateway_is_not_cancelled_by_the_transport() {
-    let pair = Pair::begin(EtcdOptions::default(), long_timeouts()).await;
+    let pair = Pair::begin(patient_options(), patient_limits()).await;
     let head = "POST /v3/kv/put HTTP/1.1\r\nhost: a\r\nconnection: close\r\ngrpc-timeout: 1m\r\ncontent-length: 14";
     let answer = pair.ask(format!("{head}\r\n\r\n{}", r#"{"key":"YQ=="}"#).as_bytes()).await;
     assert!(answer.starts_with("HTTP/1.1 504") && answer.contains("context deadline exceeded"), "{answer}");

@@ -100,8 +100,8 @@ async fn alarms_are_raised_listed_and_disarmed() {
 #[tokio::test]
 async fn ranges_that_nobody_reads_hold_no_more_than_their_places() {
     let unread_timeout = Duration::from_secs(3600);
-    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();
     for _ in 0..2 {
@@ -122,8 +122,8 @@ async fn ranges_that_nobody_reads_hold_no_more_than_their_places() {
 /// These calls need no leader, so the wait for a place is the only one that can time out.
 #[tokio::test]
 async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
-    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..node::Limits::default() };
-    let options = EtcdOptions { max_large_ranges: 0, range_inline_keys: 0, ..EtcdOptions::default() };
+    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..patient_limits() };
+    let options = EtcdOptions { max_large_ranges: 0, range_inline_keys: 0, ..patient_options() };
     let live = TestServer::start_with(options, limits).await;
     within(live.member.handle().until_caught_up()).await;
     let one = RangeRequest { key: "a".into(), serializable: true, ..RangeRequest::default() };
@@ -145,8 +145,8 @@ async fn a_call_that_gets_no_place_in_time_is_told_the_limit() {
 #[tokio::test]
 async fn an_answer_that_nobody_reads_gives_its_place_to_who_waits() {
     let unread_timeout = Duration::from_millis(100);
-    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { max_large_ranges: 2, range_inline_keys: 100, unread_timeout, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     fill(&live, 6000, 4000).await;
     let mut unread = Vec::new();
     for _ in 0..2 {
@@ -174,8 +174,8 @@ async fn an_answer_that_nobody_reads_gives_its_place_to_who_waits() {
 #[tokio::test]
 async fn very_many_keys_are_deleted_in_one_step_for_readers_and_watchers() {
     const KEYS: usize = 6_000;
-    let limits = node::Limits { deleted_per_turn: 100, ..long_timeouts() };
-    let live = TestServer::start_with(EtcdOptions { max_deleted_keys: 1_000, ..EtcdOptions::default() }, limits).await;
+    let limits = node::Limits { deleted_per_turn: 100, ..patient_limits() };
+    let live = TestServer::start_with(EtcdOptions { max_deleted_keys: 1_000, ..patient_options() }, limits).await;
     fill(&live, KEYS, 10).await;
     let (requests, stream) = mpsc::channel(4);
     let request = WatchCreateRequest { key: "k".into(), range_end: "l".into(), ..WatchCreateRequest::default() };
@@ -209,7 +209,7 @@ async fn very_many_keys_are_deleted_in_one_step_for_readers_and_watchers() {
 #[tokio::test]
 async fn a_lease_with_very_many_keys_ends_step_by_step() {
     let live =
-        TestServer::start_with(EtcdOptions { max_deleted_keys: 100, ..EtcdOptions::default() }, long_timeouts()).await;
+        TestServer::start_with(EtcdOptions { max_deleted_keys: 100, ..patient_options() }, patient_limits()).await;
     let lease = live.grant().await;
     for first in (0..450).step_by(50) {
         let success = (first..first + 50).map(|key| RequestOp {
@@ -282,8 +282,8 @@ async fn many_calls_that_are_given_up_at_once_do_not_cost_the_connection() {
 /// HTTP/2 makes clients wait for a free stream; the others of the connection are not disturbed, nor other connections.
 #[tokio::test]
 async fn a_connection_has_as_many_streams_as_allowed() {
-    let options = EtcdOptions { max_streams_per_connection: 3, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { max_streams_per_connection: 3, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     live.put("a", "1", 0).await;
     let mut streams = Vec::new();
     for _ in 0..3 {
@@ -343,8 +343,8 @@ async fn a_watch_is_not_starved_by_a_big_range_on_its_connection() {
 /// answered.
 #[tokio::test]
 async fn a_flood_is_told_too_many_requests_and_the_limit() {
-    let limits = node::Limits { queue_items: 2, ..long_timeouts() };
-    let live = TestServer::start_with(EtcdOptions::default(), limits).await;
+    let limits = node::Limits { queue_items: 2, ..patient_limits() };
+    let live = TestServer::start_with(patient_options(), limits).await;
     let mut written = 0;
     let mut refused = 0;
     let flood = async {
@@ -376,8 +376,8 @@ async fn a_flood_is_told_too_many_requests_and_the_limit() {
 #[tokio::test]
 async fn beyond_the_quota_only_what_frees_space_is_taken() {
     const QUOTA: u64 = 1 << 20;
-    let limits = node::Limits { quota_soft_bytes: QUOTA / 2, quota_hard_bytes: QUOTA, ..long_timeouts() };
-    let live = TestServer::start_with(EtcdOptions::default(), limits).await;
+    let limits = node::Limits { quota_soft_bytes: QUOTA / 2, quota_hard_bytes: QUOTA, ..patient_limits() };
+    let live = TestServer::start_with(patient_options(), limits).await;
     let put = |number: usize| PutRequest {
         key: format!("k{number:06}").into(),
         value: vec![b'v'; 10_000].into(),

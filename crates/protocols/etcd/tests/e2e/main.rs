@@ -36,7 +36,7 @@ use conclave_etcd::wire::v3lockpb::{LockRequest, UnlockRequest};
 use conclave_etcd::{Etcd, EtcdOptions, EtcdService, FRONT_END};
 use frontend::{ListenerSettings, OpenContext, ProtocolView, Serving};
 use prost::Message as _;
-use test_kit::{Cluster, Member, WAIT_TIMEOUT, eventually, long_timeouts, wait_for_status, within};
+use test_kit::{Cluster, Member, PATIENT_TIMEOUT, WAIT_TIMEOUT, eventually, patient_limits, wait_for_status, within};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -58,7 +58,7 @@ struct TestServer {
 
 impl TestServer {
     async fn start() -> TestServer {
-        TestServer::start_with(EtcdOptions { bcrypt_cost: 4, ..EtcdOptions::default() }, long_timeouts()).await
+        TestServer::start_with(patient_options(), patient_limits()).await
     }
 
     async fn start_with(options: EtcdOptions, limits: node::Limits) -> TestServer {
@@ -99,6 +99,17 @@ impl TestServer {
     /// Ends everything; the service must end by itself.
     async fn stop(self) {
         self.member.stop().await;
+    }
+}
+
+/// The options of [`test_kit::PATIENT`].
+fn patient_options() -> EtcdOptions {
+    EtcdOptions {
+        keepalive_timeout: PATIENT_TIMEOUT,
+        leaderless_grace: PATIENT_TIMEOUT,
+        receive_timeout: PATIENT_TIMEOUT,
+        bcrypt_cost: 4,
+        ..EtcdOptions::default()
     }
 }
 
@@ -324,8 +335,8 @@ async fn a_member_that_has_not_started_is_listed_without_a_name() {
 
 #[tokio::test]
 async fn members_that_encrypt_are_listed_with_https() {
-    let options = EtcdOptions { encrypted_peers: true, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { encrypted_peers: true, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     let mut cluster = ClusterClient::new(live.channel.clone());
     let list = cluster.member_list(MemberListRequest { linearizable: true }).await.unwrap().into_inner();
     assert_eq!(list.members[0].peer_ur_ls, [format!("https://{}", live.member.plan.options.members[0].peer)]);

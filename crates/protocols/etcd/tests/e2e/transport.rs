@@ -67,8 +67,8 @@ async fn plain_requests_are_answered_as_load_balancers_expect() {
 
 #[tokio::test]
 async fn the_gateway_names_the_key_behind_a_request_that_is_too_large() {
-    let options = EtcdOptions { listener: ListenerSettings::new(1024), ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { listener: ListenerSettings::new(1024), ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     let address = live.url.strip_prefix("http://").unwrap();
     // Only its last byte is too much, so the server reads all of it before it closes.
     let endless = format!(r#"{{"key":"{}"#, "A".repeat(1_050_624 - 7));
@@ -187,11 +187,11 @@ async fn compressed_calls_are_answered_compressed_and_bounded() {
 
 #[tokio::test]
 async fn a_member_without_a_quorum_is_healthy_for_grpc() {
-    let plan = cluster(3, &EtcdOptions::default()).plans.remove(0);
+    let plan = cluster(3, &patient_options()).plans.remove(0);
     // The others take connections, and never say a word.
     let _silent = [1, 2].map(|place| std::net::TcpListener::bind(&plan.options.members[place].peer).unwrap());
     let mut member = plan.start().await;
-    let (address, _) = serve_on(&mut member, EtcdOptions::default()).await;
+    let (address, _) = serve_on(&mut member, patient_options()).await;
     let channel = Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
     let mut health = HealthClient::new(channel);
     let whole = HealthCheckRequest { service: String::new() };

@@ -172,8 +172,8 @@ fn framed(message: &impl prost::Message) -> Vec<u8> {
 
 /// A member that lets 2 MiB wait on a connection, and the revision of its key `large`.
 async fn start() -> (TestServer, i64) {
-    let options = EtcdOptions { max_waiting_request_bytes: 2 << 20, ..EtcdOptions::default() };
-    let live = TestServer::start_with(options, long_timeouts()).await;
+    let options = EtcdOptions { max_waiting_request_bytes: 2 << 20, ..patient_options() };
+    let live = TestServer::start_with(options, patient_limits()).await;
     let large = PutRequest { key: "large".into(), value: vec![0; 200_000].into(), ..PutRequest::default() };
     let revision = live.kv().put(large).await.unwrap().into_inner().header.unwrap().revision;
     (live, revision)

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use conclave_eureka::FRONT_END;
 use serde_json::json;
-use test_kit::Authority;
+use test_kit::{Authority, patient_limits};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -221,7 +221,7 @@ async fn with_a_certificate_only_tls_is_served() {
 
 #[tokio::test]
 async fn a_full_quota_does_not_freeze_a_status() {
-    let limits = node::Limits { quota_hard_bytes: 64 << 10, quota_soft_bytes: 32 << 10, ..node::Limits::default() };
+    let limits = node::Limits { quota_hard_bytes: 64 << 10, quota_soft_bytes: 32 << 10, ..patient_limits() };
     let member = Member::limited(limits).await;
     let mut one = instance("ORDERS", "one");
     one["status"] = json!("STARTING");

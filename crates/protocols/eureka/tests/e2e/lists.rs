@@ -7,6 +7,7 @@ use frontend::MetricsPage;
 use node::{Limits, ProtocolId, StreamId};
 use registry::{Address, Publish, ServiceName};
 use serde_json::{Value, json};
+use test_kit::patient_limits;
 
 use crate::{Member, eventually, instance, within};
 
@@ -367,7 +368,7 @@ async fn without_a_quorum_a_member_never_serves_an_empty_list() {
 #[tokio::test]
 async fn lists_beyond_their_part_of_the_memory_replace_each_other() {
     for (memory_bytes, renderings) in [(256 << 20, 2), (1 << 10, 3)] {
-        let member = Member::limited(Limits { memory_bytes: Some(memory_bytes), ..Limits::default() }).await;
+        let member = Member::limited(Limits { memory_bytes: Some(memory_bytes), ..patient_limits() }).await;
         publish(&member, "a", 5).await;
         for path in ["apps", "apps", "apps/delta", "apps"] {
             assert_eq!(lines(&member.json(path).await, "status").len(), 5);

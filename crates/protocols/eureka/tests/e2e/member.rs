@@ -10,13 +10,10 @@ use crate::Answer;
 
 pub(crate) const HOST: (&str, &str) = ("host", "localhost");
 
-/// Timeouts that no stall of a busy machine reaches. A test that needs one sets it.
-const PATIENT: &[(&str, &str)] = &[("eureka.receive_timeout", "1h"), ("eureka.idle_timeout", "1h")];
-
 test_kit::protocol_member!(cluster);
 
 fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
-    Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat())
+    Cluster::of(count).serving(&FRONT_END, keys)
 }
 
 impl Member {

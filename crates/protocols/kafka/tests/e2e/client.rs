@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request, StrBytes};
 use node::{Limits, MemoryUse};
-use test_kit::{Cluster, eventually, long_timeouts, within};
+use test_kit::{Cluster, eventually, patient_limits, within};
 use tls::{MaybeTls, MutualTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -43,7 +43,7 @@ impl Member {
 
     /// The only member of an ensemble, with these settings beside the cluster ID.
     pub(crate) async fn start(further: &[(&str, &str)]) -> Member {
-        Member::limited(further, long_timeouts()).await
+        Member::limited(further, patient_limits()).await
     }
 
     /// The same with these limits.

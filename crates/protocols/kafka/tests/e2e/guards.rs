@@ -3,7 +3,7 @@
 use conclave_kafka::FRONT_END;
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, ApiVersionsRequest};
-use test_kit::{Authority, eventually};
+use test_kit::{Authority, eventually, patient_limits};
 use tls::{ClientCertificates, MutualTls};
 use tokio::task::JoinSet;
 
@@ -34,7 +34,7 @@ async fn the_mutation_quota_holds_over_requests_at_the_same_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_topic_beyond_the_quota_of_bytes_is_refused_with_a_message() {
-    let limits = node::Limits { quota_hard_bytes: 20_000, ..node::Limits::default() };
+    let limits = node::Limits { quota_hard_bytes: 20_000, ..patient_limits() };
     let member = Member::limited(&[("kafka.session_timeout", "10m")], limits).await;
     let mut broker = member.connect().await;
     broker.start_broker(1, member.address).await;

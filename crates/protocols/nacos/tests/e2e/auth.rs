@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 use crate::{Client, HttpAnswer, Member, encode_form};
 
-pub(crate) const FAST_HASHES: (&str, &str) = ("nacos.password_cost", "4");
 pub(crate) const LOGINS: (&str, &str) = ("nacos.authentication", "true");
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=a&group=G&content=one";
 
@@ -40,7 +39,7 @@ pub(crate) async fn create_users(member: &Member) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_default_password_and_no_header_replaces_a_login() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     let refused = log_in(&member, "nacos", "nacos").await;
     assert_eq!((refused.status, refused.text().as_str()), (403, "user not found!"));
     for header in [("User-Agent", "Nacos-Server"), ("serverIdentity", "security"), ("Authorization", "Bearer a.b.c")] {
@@ -53,7 +52,7 @@ async fn no_default_password_and_no_header_replaces_a_login() {
 /// Eureka's clients see all spellings as one application.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_cannot_join_a_service_by_another_spelling_of_its_name() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.health_checks", "false")]).await;
     let (admin, app) = create_users(&member).await;
     let grant = async |service: &str| {
         let path = format!("/nacos/v1/auth/permissions?role=team&resource=public:*:naming/{service}&action=w");
@@ -88,7 +87,7 @@ async fn a_user_cannot_join_a_service_by_another_spelling_of_its_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     let (_, app) = create_users(&member).await;
     let member = member.restart().await;
     let in_dev = format!("{CONFIG}&tenant=dev");
@@ -113,7 +112,7 @@ async fn a_user_has_only_the_rights_of_its_roles_also_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_or_a_deletion_ends_the_tokens_of_a_user() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     let (admin, first) = create_users(&member).await;
     let change = "/nacos/v3/auth/user?username=app&newPassword=other";
     let read = format!("{CONFIG}&tenant=dev");
@@ -133,7 +132,7 @@ async fn with_a_password_file_no_other_client_becomes_the_administrator() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("password");
     std::fs::write(&file, "from the file\r\n").unwrap();
-    let member = Member::alone(&[FAST_HASHES, ("nacos.admin_password_file", file.to_str().unwrap())]).await;
+    let member = Member::alone(&[("nacos.admin_password_file", file.to_str().unwrap())]).await;
     assert_eq!(status(&member, "", "POST", CONFIG).await, 403);
     for password in ["", "other"] {
         assert_eq!(member.http("POST", "/nacos/v1/auth/users/admin", &[("password", password)]).await.status, 403);
@@ -147,7 +146,7 @@ async fn the_password_of_the_file_works_in_a_request_before_any_login() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("password");
     std::fs::write(&file, "secret").unwrap();
-    let member = Member::alone(&[FAST_HASHES, ("nacos.admin_password_file", file.to_str().unwrap())]).await;
+    let member = Member::alone(&[("nacos.admin_password_file", file.to_str().unwrap())]).await;
     for (username, password, wanted) in [("nacos", "other", 403), ("app", "secret", 403), ("nacos", "secret", 200)] {
         let answer = member.http("POST", CONFIG, &[("username", username), ("password", password)]).await;
         assert_eq!(answer.status, wanted, "{username} with {password}: {}", answer.text());
@@ -156,7 +155,7 @@ async fn the_password_of_the_file_works_in_a_request_before_any_login() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_client_can_lock_the_others_out_of_a_cluster_without_authentication() {
-    let member = Member::alone(&[FAST_HASHES]).await;
+    let member = Member::alone(&[]).await;
     for path in ["/nacos/v1/auth/users/admin", "/nacos/v3/auth/user/admin"] {
         let refused = member.http("POST", path, &[("password", "mine")]).await;
         assert!(refused.status == 403 && refused.text().contains("nacos.admin_password_file"), "{}", refused.text());
@@ -166,7 +165,7 @@ async fn no_client_can_lock_the_others_out_of_a_cluster_without_authentication()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_expires() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.token_ttl", "1s")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.token_ttl", "1s")]).await;
     member.http("POST", "/nacos/v3/auth/user/admin", &[("password", "secret")]).await;
     let began = SystemTime::now();
     let token = token(&member, "nacos", "secret").await;
@@ -183,7 +182,7 @@ async fn a_token_expires() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_and_passwords_count_on_all_members_and_without_a_quorum() {
-    let [first, second, third] = Member::three(&[FAST_HASHES, LOGINS]).await;
+    let [first, second, third] = Member::three(&[LOGINS]).await;
     let (admin, app) = create_users(&first).await;
     let read = format!("{CONFIG}&tenant=dev");
     for member in [&second, &third] {

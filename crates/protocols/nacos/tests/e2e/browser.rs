@@ -12,7 +12,7 @@ use frontend::view::browser::{Caller, Change, Entry, History, HistoryQuery, Quer
 use frontend::view::{Browser, Fields};
 use serde_json::json;
 
-use crate::auth::{FAST_HASHES, LOGINS, create_users};
+use crate::auth::{LOGINS, create_users};
 use crate::http_naming::{ask, ok, without_checks};
 use crate::{Client, Member};
 
@@ -341,7 +341,7 @@ async fn a_held_lock_is_listed_with_its_owner() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn with_authentication_an_operator_logs_in_and_has_only_the_rights_of_the_user() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.health_checks", "false")]).await;
     let (admin, _) = create_users(&member).await;
     let as_admin = async |request: &str| ok(&member, &format!("{request}&accessToken={admin}"), &[]).await;
     as_admin("POST /v1/cs/configs?dataId=app&group=G&content=hidden").await;

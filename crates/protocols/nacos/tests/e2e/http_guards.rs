@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use crate::auth::FAST_HASHES;
 use crate::http_config::{get, publish};
 use crate::{HttpAnswer, Member, encode_form};
 
@@ -84,7 +83,7 @@ async fn assert_refused(member: &Member, token: &str, routes: &[(&str, &str, &st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_routes_refuse_a_client_without_a_login_and_a_user_of_another_namespace() {
-    let member = Member::alone(&[FAST_HASHES, ("nacos.authentication", "true")]).await;
+    let member = Member::alone(&[("nacos.authentication", "true")]).await;
     let token = async |username: &str| {
         let form = [("username", username), ("password", "secret")];
         member.http("POST", "/nacos/v1/auth/login", &form).await.json()["accessToken"].as_str().unwrap().to_owned()

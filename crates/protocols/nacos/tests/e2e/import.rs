@@ -4,7 +4,6 @@ use conclave_nacos::FRONT_END;
 use frontend::{CommandAction, Scratch};
 
 use crate::Member;
-use crate::auth::FAST_HASHES;
 
 /// Runs the command, and returns the number of instance rows with the report.
 pub(crate) async fn import(address: &str, options: &[&str]) -> Result<(u64, String), String> {
@@ -26,7 +25,7 @@ pub(crate) async fn import(address: &str, options: &[&str]) -> Result<(u64, Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_reads_all_pages_and_only_persistent_instances_through_both_apis() {
-    let member = Member::alone(&[FAST_HASHES, ("nacos.authentication", "true")]).await;
+    let member = Member::alone(&[("nacos.authentication", "true")]).await;
     member.http("POST", "/nacos/v1/auth/users/admin", &[("password", "secret")]).await;
     let configs = (0..45).map(|number| format!("cs/configs?tenant=dev&group=G&dataId=c{number}&content=one"));
     let others = [

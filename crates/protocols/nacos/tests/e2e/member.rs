@@ -5,24 +5,15 @@ use std::fmt::Write as _;
 use conclave_nacos::FRONT_END;
 use test_kit::{Cluster, HttpAnswer};
 
-/// Timeouts that no stall of a busy machine reaches. A test that needs one sets it.
-const PATIENT: &[(&str, &str)] = &[
-    ("nacos.isolation_timeout", "1h"),
-    ("nacos.receive_timeout", "1h"),
-    ("nacos.keepalive_timeout", "1h"),
-    ("nacos.push_timeout", "1h"),
-    ("nacos.confirm_timeout", "60s"),
-];
-
 test_kit::protocol_member!(cluster, grpc_address: String = |running| running.address(1));
 
 pub(crate) fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
-    Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat())
+    Cluster::of(count).serving(&FRONT_END, keys)
 }
 
 impl Member {
     pub(crate) async fn with_memory(keys: &[(&str, &str)], client_memory_bytes: usize) -> Member {
-        let limits = node::Limits { client_memory_bytes, ..test_kit::long_timeouts() };
+        let limits = node::Limits { client_memory_bytes, ..test_kit::patient_limits() };
         Member::new(cluster(1, keys).limits(limits).start_one().await)
     }
 

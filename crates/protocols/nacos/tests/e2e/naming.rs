@@ -6,7 +6,6 @@ use node::StreamId;
 use registry::{EndSession, Limits, Publisher, ServiceName};
 use serde_json::{Value, json};
 
-use crate::auth::FAST_HASHES;
 use crate::http_naming::{ask, ok};
 use crate::{Client, Member, eventually};
 
@@ -220,7 +219,9 @@ async fn an_address_of_two_living_clients_stays_until_both_have_deregistered() {
 
 #[tokio::test]
 async fn without_a_leader_beats_are_refused_and_a_failed_registration_leads_to_a_new_connection() {
-    let [first, second, last] = Member::three(&[("nacos.session_timeout", "2s")]).await;
+    // The registration fails by the product's own request timeout.
+    let cluster = crate::member::cluster(3, &[("nacos.session_timeout", "2s")]).limits(node::Limits::default());
+    let [first, second, last] = cluster.start_array().await.map(Member::new);
     let instance = "serviceName=web&ip=127.0.0.1&port=80";
     ok(&last, &format!("POST /v1/ns/instance?{instance}"), &[]).await;
     let mut client = Client::connect(&last, "naming").await;
@@ -278,7 +279,7 @@ async fn subscribers_get_all_instances_as_healthy_while_the_protection_threshold
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_operation_on_a_service_needs_its_right() {
-    let keys = [FAST_HASHES, LONG_SESSIONS[0], ("nacos.authentication", "true"), ("nacos.health_checks", "false")];
+    let keys = [LONG_SESSIONS[0], ("nacos.authentication", "true"), ("nacos.health_checks", "false")];
     let member = Member::alone(&keys).await;
     let log_in = async |name: &str| {
         let answer = ok(&member, "POST /v1/auth/users/login", &[("username", name), ("password", "secret")]).await;

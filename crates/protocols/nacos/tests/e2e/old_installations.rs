@@ -9,7 +9,7 @@ use test_kit::{capture_log, line_with};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::auth::{FAST_HASHES, LOGINS, create_users, status, token};
+use crate::auth::{LOGINS, create_users, status, token};
 use crate::http_config::{get, publish};
 use crate::http_naming::{ask, ok, without_checks};
 use crate::{Client, Member, encode_form, within};
@@ -38,7 +38,7 @@ pub(crate) fn file_with(text: &str) -> NamedTempFile {
 async fn with_old_key(until: &str, login: (&str, &str)) -> Member {
     let file = file_with(&STANDARD.encode(OLD_KEY));
     let key = ("nacos.previous_token_key_file", file.path().to_str().unwrap());
-    Member::alone(&[FAST_HASHES, login, key, ("nacos.previous_token_key_until", until)]).await
+    Member::alone(&[login, key, ("nacos.previous_token_key_until", until)]).await
 }
 
 fn problems(member: &Member, kind: &str) -> Vec<String> {
@@ -86,7 +86,7 @@ async fn members_and_old_servers_accept_the_tokens_of_each_other() {
 async fn a_token_of_a_member_outlasts_the_old_key() {
     let file = file_with(&STANDARD.encode(OLD_KEY));
     let key = ("nacos.previous_token_key_file", file.path().to_str().unwrap());
-    let member = Member::alone(&[FAST_HASHES, LOGINS, key, ("nacos.previous_token_key_until", "9000-01-01")]).await;
+    let member = Member::alone(&[LOGINS, key, ("nacos.previous_token_key_until", "9000-01-01")]).await;
     let (admin, own) = create_users(&member).await;
     std::fs::write(&file, "0123".repeat(12)).unwrap();
     let member = member.restart().await;
@@ -115,7 +115,7 @@ async fn an_old_token_after_the_last_day_of_its_key_is_refused_and_logged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_keeps_the_tokens_on_request() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     let (admin, app) = create_users(&member).await;
     assert_eq!(
         status(&member, &admin, "PUT", "/nacos/v1/auth/users?username=app&newPassword=other&keepTokens=true").await,
@@ -149,7 +149,7 @@ async fn names_in_any_script_are_served() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_listener_silences_no_other() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.max_listeners_per_connection", "3")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.max_listeners_per_connection", "3")]).await;
     let (admin, app) = create_users(&member).await;
     let mut client = Client::connect(&member, "config").await;
     let name = |(tenant, data_id): (&str, &str)| json!({"dataId": data_id, "group": "G", "tenant": tenant});
@@ -181,7 +181,7 @@ async fn a_refused_listener_silences_no_other() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prometheus_finds_the_instances_that_its_user_may_read() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.health_checks", "false")]).await;
     let (admin, _) = create_users(&member).await;
     for instance in [
         "namespaceId=dev&serviceName=a&groupName=G&ip=127.0.0.1&port=1&metadata=a.b-c%3D1,2%2F%3D2",
@@ -313,7 +313,7 @@ async fn refusals_and_lists_have_the_fields_of_nacos() {
     assert!(get(&member, "/v1/cs/history/configs?tenant=").await.json()[0]["lastModified"].as_u64().unwrap() > 0);
     assert_eq!(ok(&member, "GET /v1/cs/history?dataId=a&group=G&nid=999", &[]).await, "");
 
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     create_users(&member).await;
     let again = ok(&member, "POST /v1/auth/users/admin", &[]).await;
     assert_eq!(again, json!({"code": 409, "message": null, "data": "have admin user cannot use it"}));

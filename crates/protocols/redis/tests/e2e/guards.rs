@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use node::Limits;
 use resp::Value;
-use test_kit::long_timeouts;
+use test_kit::patient_limits;
 
 use crate::client::show;
 use crate::eventually;
@@ -71,7 +71,7 @@ async fn commands_transactions_and_subscriptions_hold_memory_until_their_connect
 
 #[tokio::test]
 async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_transaction() {
-    let limits = Limits { request_timeout: Duration::from_secs(1), ..long_timeouts() };
+    let limits = Limits { request_timeout: Duration::from_secs(1), ..patient_limits() };
     let [one, two, three] = Member::ensemble(&[], limits).await;
     two.stop().await;
     three.stop().await;
@@ -92,7 +92,7 @@ async fn without_a_leader_commands_are_refused_and_a_failed_watch_stops_its_tran
 
 #[tokio::test]
 async fn an_unknown_outcome_closes_the_connection() {
-    let limits = Limits { request_timeout: Duration::from_secs(1), ..long_timeouts() };
+    let limits = Limits { request_timeout: Duration::from_secs(1), ..patient_limits() };
     let mut members = Vec::from(Member::ensemble::<3>(&[], limits).await);
     members.sort_by_key(|member| member.is_leader());
     let leader = members.pop().unwrap();
@@ -119,7 +119,7 @@ async fn an_unknown_outcome_closes_the_connection() {
 #[tokio::test]
 async fn a_lock_is_released_by_a_new_script_at_a_full_quota() {
     const RELEASE: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end";
-    let [member] = Member::ensemble(&[], Limits { quota_hard_bytes: 64 << 10, ..long_timeouts() }).await;
+    let [member] = Member::ensemble(&[], Limits { quota_hard_bytes: 64 << 10, ..patient_limits() }).await;
     let mut client = member.client().await;
     client.check(&[("SET lock token EX 600", "OK")]).await;
     for bytes in [10_000, 1000, 100, 1] {

@@ -2,18 +2,15 @@
 
 use conclave_redis::FRONT_END;
 use node::Limits;
-use test_kit::{Cluster, long_timeouts};
+use test_kit::Cluster;
 use tokio::net::TcpStream;
 
 use crate::client::Client;
 
-/// A timeout that no stall of a busy machine reaches. A test that needs it sets it.
-const PATIENT: &[(&str, &str)] = &[("redis.receive_timeout", "1h")];
-
 test_kit::protocol_member!(cluster);
 
 pub(crate) fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
-    Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat()).limits(long_timeouts())
+    Cluster::of(count).serving(&FRONT_END, keys)
 }
 
 impl Member {

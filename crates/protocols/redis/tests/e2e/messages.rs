@@ -138,6 +138,9 @@ async fn a_member_that_is_cut_off_fails_ping_and_closes_its_subscribers() {
     let plan = two.stop().await;
     three.stop().await;
     assert!(subscriber.is_closed().await);
+    // After a slow first election, the hand-over can close the subscriber before this member leads for a last moment.
+    one.until_alone().await;
+    eventually("the end of the grace", async || client.shown("PING").await != "PONG").await;
     client.check(&["PING", "ROLE", "SUBSCRIBE a", "PSUBSCRIBE a"].map(|command| (command, "-MASTERDOWN *"))).await;
     client.check(&[("PUBSUB NUMSUB lock", "-TRYAGAIN *")]).await;
     let two = plan.start().await;

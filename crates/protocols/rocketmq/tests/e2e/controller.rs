@@ -1,7 +1,6 @@
 //! The controller with invalid numbers, silent brokers, and brokers that come with messages.
 
 use serde_json::{Value, json};
-use test_kit::long_timeouts;
 
 use super::broker::Broker;
 use super::ensemble::{Ensemble, wait_until};
@@ -86,7 +85,7 @@ async fn a_new_replica_is_told_of_no_master_before_its_first_heartbeat() {
 /// After a power cut, its lease still runs while it starts. Told before it has read its ID, it would never copy the master.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_with_a_lease_from_before_its_start_is_told_of_no_master() {
-    let mut ensemble = Ensemble::start_within(1, &[("rocketmq.fast_failover", "false")], long_timeouts()).await;
+    let mut ensemble = Ensemble::start_with(1, &[("rocketmq.fast_failover", "false")]).await;
     let mut one = Broker::start_silent(1, &ensemble).await;
     let mut two = Broker::start_silent(2, &ensemble).await;
     one.joins().await;
@@ -107,7 +106,7 @@ async fn a_replica_with_a_lease_from_before_its_start_is_told_of_no_master() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_connection_has_just_broken_is_told_of_its_master() {
-    let ensemble = Ensemble::start_within(1, &[("rocketmq.fast_failover", "false")], long_timeouts()).await;
+    let ensemble = Ensemble::start_with(1, &[("rocketmq.fast_failover", "false")]).await;
     let mut one = Broker::start_silent(1, &ensemble).await;
     let mut two = Broker::start_silent(2, &ensemble).await;
     one.joins().await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use conclave_rocketmq::FRONT_END;
 use frontend::ProtocolView;
 use node::{Handle, Limits};
-use test_kit::{Cluster, Member, Wait};
+use test_kit::{Cluster, Member, Wait, patient_limits};
 
 use super::Client;
 
@@ -28,7 +28,7 @@ impl Ensemble {
 
     /// The same with these keys and their values.
     pub(crate) async fn start_with(members: usize, keys: &[(&str, &str)]) -> Ensemble {
-        Ensemble::start_within(members, keys, Limits::default()).await
+        Ensemble::start_within(members, keys, patient_limits()).await
     }
 
     /// The same with other limits of the members.

@@ -2,6 +2,7 @@
 
 use node::{Limits, ProtocolId};
 use serde_json::{Value, json};
+use test_kit::patient_limits;
 use tokio::io::AsyncWriteExt as _;
 
 use super::broker::Broker;
@@ -12,7 +13,7 @@ const ROCKETMQ: ProtocolId = ProtocolId(9);
 const BUDGET: usize = 8 << 20;
 
 async fn start(keys: &[(&str, &str)]) -> (Ensemble, Client) {
-    let ensemble = Ensemble::start_within(1, keys, Limits { client_memory_bytes: BUDGET, ..Limits::default() }).await;
+    let ensemble = Ensemble::start_within(1, keys, Limits { client_memory_bytes: BUDGET, ..patient_limits() }).await;
     let client = ensemble.clients().await.remove(0);
     (ensemble, client)
 }

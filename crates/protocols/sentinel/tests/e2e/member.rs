@@ -2,12 +2,9 @@
 
 use conclave_sentinel::FRONT_END;
 use node::{Limits, NodeId};
-use test_kit::{Cluster, free_address, long_timeouts};
+use test_kit::{Cluster, free_address, patient_limits};
 
 use crate::client::Client;
-
-/// Timeouts that no stall of a busy machine reaches.
-const PATIENT: &[(&str, &str)] = &[("sentinel.read_timeout", "1h"), ("sentinel.receive_timeout", "1h")];
 
 /// The password in the file `password`, which each member has in its folder.
 pub(crate) const PASSWORD: &str = "correct-horse";
@@ -15,17 +12,17 @@ pub(crate) const PASSWORD: &str = "correct-horse";
 test_kit::protocol_member!(cluster, id: NodeId = |running| running.plan.options.id);
 
 fn cluster(count: usize, keys: &[(&str, &str)]) -> Cluster {
-    let cluster = Cluster::of(count).serving(&FRONT_END, &[PATIENT, keys].concat());
+    let cluster = Cluster::of(count).serving(&FRONT_END, keys);
     for plan in &cluster.plans {
         std::fs::write(plan.folder().join("password"), PASSWORD).unwrap();
     }
-    cluster.limits(long_timeouts())
+    cluster
 }
 
 impl Member {
     /// The only member of an ensemble, with this `limits.client_memory_bytes`.
     pub(crate) async fn with_memory(client_memory_bytes: usize) -> Member {
-        Member::new(cluster(1, &[]).limits(Limits { client_memory_bytes, ..long_timeouts() }).start_one().await)
+        Member::new(cluster(1, &[]).limits(Limits { client_memory_bytes, ..patient_limits() }).start_one().await)
     }
 
     /// A leader that has no `sentinel` address in the list of members.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_zookeeper::ZooKeeperOptions;
 
 use crate::client::{
-    AUTH, CREATE, EXISTS, GET_DATA, Member, SASL, WHO_AM_I, buffer, create, create_closed, with_watch,
+    AUTH, CREATE, EXISTS, GET_DATA, Member, SASL, WHO_AM_I, buffer, create, create_closed, patient_options, with_watch,
 };
 
 const SET_ACCESS: i32 = 7;
@@ -19,8 +19,7 @@ async fn a_wrong_answer_to_the_challenge_ends_the_connection() {
     for (required, code) in [(None, -115), (Some("digest"), -115), (Some("sasl"), -124)] {
         let sasl_users = BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])]).into();
         let required_schemes = required.map(str::to_owned).into_iter().collect();
-        let member =
-            Member::start(ZooKeeperOptions { sasl_users, required_schemes, ..ZooKeeperOptions::default() }).await;
+        let member = Member::start(ZooKeeperOptions { sasl_users, required_schemes, ..patient_options() }).await;
         let mut client = member.client().await;
         let challenge = client.call(SASL, &buffer(b"")).await;
         let text = String::from_utf8_lossy(&challenge.body[4..]).into_owned();
@@ -34,7 +33,7 @@ async fn a_wrong_answer_to_the_challenge_ends_the_connection() {
 
 #[tokio::test]
 async fn without_users_whoever_tries_sasl_is_told_to_give_up() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     let refused = client.call(SASL, &buffer(b"")).await;
     assert_eq!((refused.code, &refused.body[..]), (-115, &NO_TOKEN[..]));
@@ -51,7 +50,7 @@ async fn a_null_in_an_access_list_is_an_empty_name() {
     let null = (-1_i32).to_be_bytes();
     let list = |scheme: &[u8], id: &[u8]| [&1_i32.to_be_bytes()[..], &31_i32.to_be_bytes(), scheme, id].concat();
     let node = |path: &str, list: Vec<u8>| [buffer(path.as_bytes()), null.to_vec(), list, vec![0; 4]].concat();
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     let nobody_yet = client.call(CREATE, &node("/own", list(&buffer(b"auth"), &null))).await;
     assert_eq!(nobody_yet.code, -114, "understood, and there is nobody whom it could stand for");
@@ -68,7 +67,7 @@ async fn a_null_in_an_access_list_is_an_empty_name() {
 #[tokio::test]
 async fn where_an_identity_is_required_nobody_else_gets_further() {
     let required_schemes = BTreeSet::from(["digest".to_owned(), "sasl".to_owned()]);
-    let member = Member::start(ZooKeeperOptions { required_schemes, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { required_schemes, ..patient_options() }).await;
     let mut client = member.client().await;
     let refused = client.call(CREATE, &create("/n", 0)).await;
     assert_eq!((refused.code, refused.body.len()), (-124, 0));
@@ -82,7 +81,7 @@ async fn where_an_identity_is_required_nobody_else_gets_further() {
 #[tokio::test]
 async fn who_looks_for_another_ensemble_is_sent_on() {
     let ensemble_names = Some("blue, green".to_owned());
-    let member = Member::start(ZooKeeperOptions { ensemble_names, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { ensemble_names, ..patient_options() }).await;
     let mut client = member.client().await;
     for name in ["green", "blue", ""] {
         assert_eq!(client.call(AUTH, &auth("ensemble", name.as_bytes())).await.code, 0, "{name}");
@@ -93,7 +92,7 @@ async fn who_looks_for_another_ensemble_is_sent_on() {
 
 #[tokio::test]
 async fn who_may_not_read_a_node_learns_no_numbers_of_it_and_leaves_no_watch() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut owner = member.client().await;
     assert_eq!(owner.call(AUTH, &auth("digest", b"bob:secret")).await.code, 0);
     assert_eq!(owner.call(CREATE, &create_closed("/closed")).await.code, 0);
@@ -113,7 +112,7 @@ async fn who_may_not_read_a_node_learns_no_numbers_of_it_and_leaves_no_watch() {
 #[tokio::test]
 async fn where_access_lists_are_skipped_everybody_may_do_anything() {
     for (skip_access_lists, code) in [(false, -102), (true, 0)] {
-        let member = Member::start(ZooKeeperOptions { skip_access_lists, ..ZooKeeperOptions::default() }).await;
+        let member = Member::start(ZooKeeperOptions { skip_access_lists, ..patient_options() }).await;
         let mut owner = member.client().await;
         assert_eq!(owner.call(AUTH, &auth("digest", b"bob:secret")).await.code, 0);
         assert_eq!(owner.call(CREATE, &create_closed("/closed")).await.code, 0);

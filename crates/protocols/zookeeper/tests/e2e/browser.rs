@@ -13,7 +13,7 @@ use frontend::view::{Browser, Value};
 use crate::authentication::auth;
 use crate::client::{
     AUTH, CREATE, Client, EPHEMERAL, EXISTS, GET_DATA, MULTI, Member, PERSISTENT, SET_DATA, buffer, create, create_all,
-    create_closed, set_data, with_watch,
+    create_closed, patient_options, set_data, with_watch,
 };
 
 const DELETE: i32 = 2;
@@ -109,7 +109,7 @@ fn deletion(path: &str) -> Vec<u8> {
 
 /// A member with these nodes, each with the data `data`, and a client that is the user `ada`.
 async fn with_nodes(paths: &[&str]) -> (Member, Client, User) {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     assert_eq!(client.call(AUTH, &auth("digest", b"ada:secret")).await.code, 0);
     for path in paths {
@@ -202,7 +202,7 @@ async fn a_port_that_requires_authentication_takes_only_known_users() {
         digest_users: Some(BTreeSet::from(["user:smGaoVKd/cQkjm7b88GyorAUz20=".to_owned()]).into()),
         sasl_users: BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])]).into(),
         super_digest: Some(SUPER_DIGEST.to_owned()),
-        ..ZooKeeperOptions::default()
+        ..patient_options()
     };
     let member = Member::start(options).await;
     let mut visitor = User::operator(&member).await;
@@ -332,6 +332,6 @@ async fn an_ephemeral_node_has_its_owner_and_watchers_and_all_fields_have_labels
 
 #[tokio::test]
 async fn a_list_needs_no_leader() {
-    let member = Member::left_alone(ZooKeeperOptions::default()).await;
+    let member = Member::left_alone(patient_options()).await;
     assert_eq!(User::operator(&member).await.rows(Query::default()), Ok(Vec::new()));
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use conclave_zookeeper::{Reports, SECURE_PORT, ZooKeeper, ZooKeeperOptions, ZooKeeperService};
 use frontend::{Listener, MetricsPage, ProtocolView};
 use node::Limits;
-use test_kit::{Cluster, long_timeouts, wait_for_status, within};
+use test_kit::{Cluster, PATIENT_TIMEOUT, patient_limits, wait_for_status, within};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -27,6 +27,11 @@ pub(crate) const CLOSE: i32 = -11;
 pub(crate) const PERSISTENT: i32 = 0;
 pub(crate) const EPHEMERAL: i32 = 1;
 
+/// The options of [`test_kit::PATIENT`].
+pub(crate) fn patient_options() -> ZooKeeperOptions {
+    ZooKeeperOptions { receive_timeout: PATIENT_TIMEOUT, ..ZooKeeperOptions::default() }
+}
+
 /// An ensemble of one, with a front end.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
@@ -38,7 +43,7 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) async fn start(options: ZooKeeperOptions) -> Member {
-        Member::limited(options, long_timeouts()).await
+        Member::limited(options, patient_limits()).await
     }
 
     /// The same with other limits than usual.
@@ -58,15 +63,15 @@ impl Member {
 
     /// One member of two, which had a leader until the other one stopped.
     pub(crate) async fn left_alone(options: ZooKeeperOptions) -> Member {
-        let [running, other] = cluster(2).start_array().await;
+        let [running, other] = cluster(2).quick_elections().start_array().await;
         other.stop().await;
         running.until_alone().await;
         Member::serve(running, options).await
     }
 
-    /// One member of two, and the other one. Their long election timeouts keep the leader while sessions begin.
+    /// One member of two, and the other one.
     pub(crate) async fn with_peer(options: ZooKeeperOptions) -> (Member, test_kit::Member) {
-        let [running, other] = steady_cluster(2).start_array().await;
+        let [running, other] = cluster(2).start_array().await;
         (Member::serve(running, options).await, other)
     }
 
@@ -124,10 +129,6 @@ impl Member {
 }
 
 fn cluster(members: usize) -> Cluster {
-    steady_cluster(members).quick_elections()
-}
-
-fn steady_cluster(members: usize) -> Cluster {
     Cluster::of(members).protocols(&[Arc::new(ZooKeeper::default())])
 }
 

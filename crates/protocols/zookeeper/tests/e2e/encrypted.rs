@@ -9,7 +9,7 @@ use test_kit::Authority;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::client::{AUTH, CREATE, Client, Member, Raw, WHO_AM_I, buffer, create};
+use crate::client::{AUTH, CREATE, Client, Member, Raw, WHO_AM_I, buffer, create, patient_options};
 
 /// Certificates for a server and a client, signed by one authority.
 fn certificates() -> Authority {
@@ -21,7 +21,7 @@ fn certificates() -> Authority {
 }
 
 fn options(folder: &Path, mode: TlsPolicy) -> ZooKeeperOptions {
-    let mut options = ZooKeeperOptions { super_x509: Some("CN=root".to_owned()), ..ZooKeeperOptions::default() };
+    let mut options = ZooKeeperOptions { super_x509: Some("CN=root".to_owned()), ..patient_options() };
     options.listener.tls_mode = Some(mode);
     options.listener.tls = TlsFiles {
         certificate: Some("server.pem".to_owned()),

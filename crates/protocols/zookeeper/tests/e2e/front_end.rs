@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use conclave_zookeeper::{FRONT_END, WORDS, ZooKeeperOptions};
+use conclave_zookeeper::{FRONT_END, WORDS};
 use frontend::{Listen, OpenContext, OpenedFrontEnd, Port, bind};
 use settings::Section;
 use tokio::io::AsyncWriteExt as _;
@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use crate::authentication::auth;
-use crate::client::{AUTH, CREATE, Client, Member, Raw, create};
+use crate::client::{AUTH, CREATE, Client, Member, Raw, create, patient_options};
 
 fn section(stated: &[(&str, &str)]) -> Section {
     let mut section = (FRONT_END.settings)();
@@ -38,7 +38,7 @@ async fn open_among(
 
 #[tokio::test]
 async fn clients_come_to_any_of_the_ports_and_tools_to_the_pages() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let folder = tempfile::tempdir().unwrap();
     let mut ports = Vec::new();
     let mut addresses = Vec::new();
@@ -112,7 +112,7 @@ async fn served(
 
 #[tokio::test]
 async fn a_secured_member_shows_paths_and_sessions_only_by_words_that_are_listed() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let private = ["cons", "crst", "dump", "srst", "stmk", "wchc", "wchp"];
     for (stated, encrypted_peers, expected) in [
         (&[][..], false, &[][..]),
@@ -137,7 +137,7 @@ async fn a_secured_member_shows_paths_and_sessions_only_by_words_that_are_listed
 
 #[tokio::test]
 async fn with_a_list_of_digest_users_an_invented_password_is_refused() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("users"), "ada:secret\n").unwrap();
     let stated = [

@@ -6,7 +6,9 @@ use conclave_zookeeper::ZooKeeperOptions;
 use kerberos::Keytab;
 use kerberos::testing::{Client as Login, SERVICE, keytab};
 
-use crate::client::{CREATE, Client, GET_DATA, Member, SASL, buffer, connect_request, create_for, with_watch};
+use crate::client::{
+    CREATE, Client, GET_DATA, Member, SASL, buffer, connect_request, create_for, patient_options, with_watch,
+};
 
 const NO_TOKEN: [u8; 4] = (-1_i32).to_be_bytes();
 const AUTH_FAILED: i32 = -115;
@@ -14,11 +16,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 fn options() -> ZooKeeperOptions {
     let keys = Keytab::parse(&keytab(&[(SERVICE, 1, 18)]), SERVICE).unwrap();
-    ZooKeeperOptions {
-        kerberos_keytab: Some(keys.into()),
-        kerberos_clock_skew: DAY / 24,
-        ..ZooKeeperOptions::default()
-    }
+    ZooKeeperOptions { kerberos_keytab: Some(keys.into()), kerberos_clock_skew: DAY / 24, ..patient_options() }
 }
 
 fn login(principal: &'static str) -> Login {
@@ -75,7 +73,7 @@ async fn a_wrong_or_expired_ticket_is_refused_and_a_missing_key_is_reported() {
     assert_refused(member.client().await, &Login { version: 2, ..good.clone() }.token()).await;
     assert!(is_reported());
     assert_refused(member.client().await, b"").await;
-    let without_keytab = Member::start(ZooKeeperOptions::default()).await;
+    let without_keytab = Member::start(patient_options()).await;
     assert_refused(without_keytab.client().await, &good.token()).await;
 }
 

@@ -4,7 +4,7 @@ use conclave_zookeeper::ZooKeeperOptions;
 
 use crate::client::{
     CREATE, Client, EPHEMERAL, EXISTS, GET_CHILDREN, GET_DATA, MULTI, Member, PERSISTENT, SET_DATA, buffer, create,
-    create_all, set_data, with_watch,
+    create_all, patient_options, set_data, with_watch,
 };
 
 const SET_ACCESS: i32 = 7;
@@ -31,7 +31,7 @@ fn names(names: &[&str]) -> Vec<u8> {
 
 #[tokio::test]
 async fn children_are_listed_by_kind_and_watched() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     for (path, mode) in [("/l", PERSISTENT), ("/l/p", PERSISTENT), ("/l/e", EPHEMERAL)] {
         assert_eq!(client.call(CREATE, &create(path, mode)).await.code, 0);
@@ -57,7 +57,7 @@ async fn children_are_listed_by_kind_and_watched() {
 
 #[tokio::test]
 async fn children_are_listed_with_their_numbers_and_data() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     for (path, mode) in [("/l", PERSISTENT), ("/l/p", PERSISTENT), ("/l/e", EPHEMERAL)] {
         assert_eq!(client.call(CREATE, &create(path, mode)).await.code, 0);
@@ -83,7 +83,7 @@ async fn children_are_listed_with_their_numbers_and_data() {
 #[tokio::test]
 async fn subtrees_are_listed_from_their_top_as_far_as_they_may_be_read() {
     const NOBODY_READS: i32 = 31 & !1;
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     for path in ["/t", "/t/b", "/t/a", "/t/a/x", "/t/closed", "/t/closed/y", "/tail"] {
         assert_eq!(client.call(CREATE, &create(path, PERSISTENT)).await.code, 0);
@@ -121,7 +121,7 @@ const END: [u8; 9] = [255, 255, 255, 255, 1, 255, 255, 255, 255];
 
 #[tokio::test]
 async fn many_reads_are_answered_in_the_dialect_of_who_asks() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &create("/n", PERSISTENT)).await.code, 0);
     let data = client.call(GET_DATA, &with_watch("/n", false)).await.body;
@@ -174,8 +174,7 @@ async fn many_reads_are_answered_in_the_dialect_of_who_asks() {
 
 #[tokio::test]
 async fn a_client_of_keeper_reads_a_whole_queue_at_once() {
-    let options =
-        ZooKeeperOptions { list_bytes: Some(1_000_000), keeper_answer_bytes: 2_000_000, ..ZooKeeperOptions::default() };
+    let options = ZooKeeperOptions { list_bytes: Some(1_000_000), keeper_answer_bytes: 2_000_000, ..patient_options() };
     let member = Member::start(options).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &create("/entry", PERSISTENT)).await.code, 0);
@@ -192,7 +191,7 @@ async fn a_client_of_keeper_reads_a_whole_queue_at_once() {
 
 #[tokio::test]
 async fn a_client_of_keeper_lists_children_beyond_the_limit_of_others() {
-    let member = Member::start(ZooKeeperOptions { list_bytes: Some(10_000), ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { list_bytes: Some(10_000), ..patient_options() }).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &create("/queue", PERSISTENT)).await.code, 0);
     let paths = (0..1000).map(|number| format!("/queue/{number:010}"));
@@ -206,7 +205,7 @@ async fn a_client_of_keeper_lists_children_beyond_the_limit_of_others() {
 
 #[tokio::test]
 async fn many_reads_beyond_the_limit_are_refused_before_they_fill_the_memory() {
-    let member = Member::start(ZooKeeperOptions { list_bytes: Some(10_000), ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { list_bytes: Some(10_000), ..patient_options() }).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &create("/n", PERSISTENT)).await.code, 0);
     assert_eq!(client.call(SET_DATA, &set_data("/n", &[1; 9000])).await.code, 0);

@@ -1,16 +1,16 @@
 //! Answers that would be too large, reads that must see everything, and what tools are told.
 
 use conclave_zookeeper::ZooKeeperOptions;
-use node::Limits;
+use test_kit::patient_limits;
 
 use crate::client::{
     AUTH, CREATE, GET_CHILDREN, GET_CHILDREN_AND_STAT, GET_DATA, MULTI, Member, PING, SYNC, buffer, create, create_all,
-    create_closed, with_watch,
+    create_closed, patient_options, with_watch,
 };
 
 #[tokio::test]
 async fn a_list_beyond_its_limit_is_refused_and_the_connection_goes_on() {
-    let member = Member::start(ZooKeeperOptions { list_bytes: Some(170), ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { list_bytes: Some(170), ..patient_options() }).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/many", 0)).await;
     for number in 0..10 {
@@ -30,7 +30,7 @@ async fn a_list_beyond_its_limit_is_refused_and_the_connection_goes_on() {
 #[tokio::test]
 async fn a_list_of_any_size_is_sent_whole_and_in_its_turn() {
     const CHILDREN: usize = 5000;
-    let member = Member::start(ZooKeeperOptions { output_bytes: 64 * 1024, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { output_bytes: 64 * 1024, ..patient_options() }).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/many", 0)).await;
     let name = |number: usize| format!("{number:0250}");
@@ -76,7 +76,7 @@ async fn a_list_of_any_size_is_sent_whole_and_in_its_turn() {
 
 #[tokio::test]
 async fn linearizable_reads_are_answered_in_their_turn() {
-    let member = Member::start(ZooKeeperOptions { linearizable_reads: true, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { linearizable_reads: true, ..patient_options() }).await;
     let mut client = member.client().await;
     for round in 0..20 {
         client.ask(CREATE, &create(&format!("/{round}"), 0)).await;
@@ -91,7 +91,7 @@ async fn linearizable_reads_are_answered_in_their_turn() {
 
 #[tokio::test]
 async fn the_commands_of_the_admin_server_are_answered() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/e", 1)).await;
     client.call(GET_DATA, &with_watch("/e", true)).await;
@@ -122,7 +122,7 @@ async fn the_commands_of_the_admin_server_are_answered() {
 
 #[tokio::test]
 async fn alerts_find_how_long_elections_syncs_and_requests_take() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", 0)).await;
     client.call(GET_DATA, &with_watch("/n", false)).await;
@@ -145,7 +145,7 @@ async fn alerts_find_how_long_elections_syncs_and_requests_take() {
 
 #[tokio::test]
 async fn probes_fail_at_a_member_that_serves_nobody() {
-    let member = Member::of(3, ZooKeeperOptions::default(), Limits::default()).await;
+    let member = Member::of(3, patient_options(), patient_limits()).await;
     for probe in ["ruok", "srvr", "leader"] {
         let error = &member.reports.answer(probe).unwrap()["error"];
         assert_eq!(error, "This ZooKeeper instance is not currently serving requests", "{probe}");

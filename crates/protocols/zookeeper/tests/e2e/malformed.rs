@@ -5,10 +5,10 @@ use std::time::Duration;
 use conclave_zookeeper::ZooKeeperOptions;
 use test_kit::eventually;
 
-use crate::client::{AUTH, CREATE, GET_DATA, Member, buffer, connect_request, create, with_watch};
+use crate::client::{AUTH, CREATE, GET_DATA, Member, buffer, connect_request, create, patient_options, with_watch};
 
 fn listening(change: impl FnOnce(&mut frontend::ListenerSettings)) -> ZooKeeperOptions {
-    let mut options = ZooKeeperOptions::default();
+    let mut options = patient_options();
     change(&mut options.listener);
     options
 }
@@ -52,7 +52,7 @@ async fn a_request_at_the_packet_limit_passes_and_one_byte_more_does_not() {
 
 #[tokio::test]
 async fn a_malformed_record_is_refused_and_the_connection_goes_on() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     for opcode in [1, 2, 3, 4, 5, 6, 7, 8, 9, 12, 14, 15, 17, 18, 22, 101, 103, 104, 105, 106] {
         let reply = client.call(opcode, &[0x7f, 0xff, 0xff, 0xff]).await;
@@ -66,7 +66,7 @@ async fn a_malformed_record_is_refused_and_the_connection_goes_on() {
 
 #[tokio::test]
 async fn identities_are_limited() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     let credentials = |user: &str| [&0_i32.to_be_bytes()[..], &buffer(b"digest"), &buffer(user.as_bytes())].concat();
     assert_eq!(client.call(AUTH, &credentials("user:password")).await.code, 0);
@@ -80,7 +80,7 @@ async fn identities_are_limited() {
 
 #[tokio::test]
 async fn a_half_open_connection_is_closed_after_a_while() {
-    let options = ZooKeeperOptions { receive_timeout: Duration::from_millis(200), ..ZooKeeperOptions::default() };
+    let options = ZooKeeperOptions { receive_timeout: Duration::from_millis(200), ..patient_options() };
     let member = Member::start(options).await;
     let mut silent = member.raw().await;
     let mut halting = member.raw().await;

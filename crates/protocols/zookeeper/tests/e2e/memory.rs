@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use conclave_zookeeper::{PROTOCOL, ZooKeeperOptions};
 use node::{Charge, Limits};
-use test_kit::eventually;
+use test_kit::{eventually, patient_limits};
 use tokio::io::AsyncWriteExt;
 
 use crate::client::{
     CREATE, Client, EPHEMERAL, EXISTS, GET_CHILDREN, GET_DATA, MULTI, Member, PING, SET_DATA, buffer, connect_request,
-    create, create_all, set_data, with_watch,
+    create, create_all, patient_options, set_data, with_watch,
 };
 
 const MULTI_READ: i32 = 22;
@@ -57,9 +57,8 @@ fn set_watches(paths: std::ops::Range<usize>) -> Vec<u8> {
 #[tokio::test]
 async fn many_sessions_that_pipeline_large_writes_are_slowed_down_and_not_refused() {
     const WRITES: usize = 4;
-    let request_timeout = Duration::from_secs(180);
-    let limits = Limits { client_memory_bytes: 8 * MIB, queue_bytes: 4 * MIB, request_timeout, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { client_memory_bytes: 8 * MIB, queue_bytes: 4 * MIB, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     put(&mut member.client().await, "/n", 0).await;
     let mut clients = Vec::new();
     for _ in 0..55 {
@@ -82,7 +81,7 @@ async fn many_sessions_that_pipeline_large_writes_are_slowed_down_and_not_refuse
 
 #[tokio::test]
 async fn a_client_that_never_reads_holds_one_answer() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut other = member.client().await;
     put(&mut other, "/large", 1_000_000).await;
     other.call(MULTI, &create_all((0..2000).map(|number| format!("/large/{number:0400}")))).await;
@@ -104,7 +103,7 @@ async fn a_client_that_never_reads_holds_one_answer() {
 
 #[tokio::test]
 async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut other = member.client().await;
     let mut reader = member.client().await;
     put(&mut other, "/n", 200_000).await;
@@ -137,7 +136,7 @@ async fn at_the_limit_large_requests_wait_and_their_sessions_live() {
 async fn a_client_whose_events_find_no_memory_gets_no_answer_that_is_newer_than_them() {
     const ADD_WATCH: i32 = 106;
     const REMOVE_RECURSIVE: i32 = 503;
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/tree", 0)).await;
     client.call(MULTI, &create_all((0..700).map(|number| format!("/tree/{number:01000}")))).await;
@@ -152,8 +151,7 @@ async fn a_client_whose_events_find_no_memory_gets_no_answer_that_is_newer_than_
 #[tokio::test]
 async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
     let short = Duration::from_millis(400);
-    let options =
-        ZooKeeperOptions { receive_timeout: short, session_timeout_min: Some(short), ..ZooKeeperOptions::default() };
+    let options = ZooKeeperOptions { receive_timeout: short, session_timeout_min: Some(short), ..patient_options() };
     let member = Member::start(options).await;
     put(&mut member.client_at_once(40_000).await, "/n", 1_000_000).await;
     let request = |opcode: i32, body: &[u8]| buffer(&[&[0; 4], &opcode.to_be_bytes(), body].concat());
@@ -174,8 +172,8 @@ async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
 
 #[tokio::test]
 async fn large_reads_take_turns_even_if_their_requests_could_fill_the_budget() {
-    let options = ZooKeeperOptions { keeper_answer_bytes: 8 * MIB, ..ZooKeeperOptions::default() };
-    let member = Member::limited(options, Limits { client_memory_bytes: MIB, ..Limits::default() }).await;
+    let options = ZooKeeperOptions { keeper_answer_bytes: 8 * MIB, ..patient_options() };
+    let member = Member::limited(options, Limits { client_memory_bytes: MIB, ..patient_limits() }).await;
     let mut client = member.client().await;
     put(&mut client, "/n", 1_000_000).await;
     let reply = client.call(MULTI_READ, &read_all("/n", 6)).await;
@@ -192,7 +190,7 @@ async fn large_reads_take_turns_even_if_their_requests_could_fill_the_budget() {
 
 #[tokio::test]
 async fn a_report_that_grows_with_the_state_has_a_limit() {
-    let member = Member::start(ZooKeeperOptions { keeper_answer_bytes: 1024, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { keeper_answer_bytes: 1024, ..patient_options() }).await;
     let mut client = member.client().await;
     client.call(CREATE, &create(&format!("/{}", "e".repeat(2000)), EPHEMERAL)).await;
     let mut raw = member.raw().await;
@@ -206,8 +204,7 @@ async fn a_report_that_grows_with_the_state_has_a_limit() {
 fn watches_take_no_more_memory_than_their_limit() {
     const LIMIT: usize = MIB;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let member =
-        runtime.block_on(Member::start(ZooKeeperOptions { watch_bytes: LIMIT, ..ZooKeeperOptions::default() }));
+    let member = runtime.block_on(Member::start(ZooKeeperOptions { watch_bytes: LIMIT, ..patient_options() }));
     let mut greedy = runtime.block_on(member.client());
     let mut watches = 0;
     // The front end runs on this thread.
@@ -237,8 +234,8 @@ fn watches_take_no_more_memory_than_their_limit() {
 #[tokio::test]
 async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state() {
     const LISTS: usize = 40;
-    let limits = Limits { memory_bytes: Some(MIB as u64), ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { memory_bytes: Some(MIB as u64), ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut writer = member.client().await;
     let mut slow = member.client().await;
     put(&mut writer, "/p", 0).await;
@@ -258,8 +255,8 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
 
 #[tokio::test]
 async fn the_memory_limits_new_sessions_and_no_resumed_one() {
-    let options = ZooKeeperOptions { tick: Duration::from_secs(100), ..ZooKeeperOptions::default() };
-    let member = Member::limited(options, Limits { memory_bytes: Some(64 * 1024), ..Limits::default() }).await;
+    let options = ZooKeeperOptions { tick: Duration::from_secs(100), ..patient_options() };
+    let member = Member::limited(options, Limits { memory_bytes: Some(64 * 1024), ..patient_limits() }).await;
     let first = member.client().await;
     drop(member.client().await);
     let mut third = member.raw().await;
@@ -271,7 +268,7 @@ async fn the_memory_limits_new_sessions_and_no_resumed_one() {
 /// With listed paths, or with each path counted twice, these watches would exceed the limit.
 #[tokio::test]
 async fn watches_that_fit_one_by_one_also_fit_in_one_request() {
-    let member = Member::start(ZooKeeperOptions { watch_bytes: MIB / 4, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { watch_bytes: MIB / 4, ..patient_options() }).await;
     let names = (0..1200).flat_map(|number| buffer(format!("/{number:0100}").as_bytes()));
     let list: Vec<u8> = 1200_u32.to_be_bytes().into_iter().chain(names).collect();
     // The paths have watches for their creation, and persistent ones.
@@ -288,9 +285,9 @@ async fn three_caches_of_a_tree_with_long_names_fit_and_can_reconnect() {
         watch_bytes: 20 * MIB / 40,
         total_watch_bytes: Some(24 * MIB / 40),
         tick: Duration::from_secs(100),
-        ..ZooKeeperOptions::default()
+        ..patient_options()
     };
-    let member = Member::limited(options, Limits { memory_bytes: Some(1 << 30), ..test_kit::long_timeouts() }).await;
+    let member = Member::limited(options, Limits { memory_bytes: Some(1 << 30), ..patient_limits() }).await;
     let paths: Vec<String> = (0..1000).map(|number| format!("/{number:0509}")).collect();
     let mut writer = member.client().await;
     let zxid = writer.call(MULTI, &create_all(paths.iter().cloned())).await.zxid;

@@ -4,17 +4,18 @@ use std::time::{Duration, Instant};
 
 use conclave_zookeeper::ZooKeeperOptions;
 use node::Limits;
+use test_kit::patient_limits;
 
 use crate::client::{
     CREATE, EXISTS, GET_CHILDREN, GET_DATA, Member, PERSISTENT, PING, SET_DATA, SYNC, buffer, create, create_for,
-    set_data, with_watch,
+    patient_options, set_data, with_watch,
 };
 
 const EVENT: i32 = -1;
 
 #[tokio::test]
 async fn pipelined_requests_are_answered_in_order_and_see_each_other() {
-    let member = Member::start(ZooKeeperOptions { outstanding_requests: 10, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { outstanding_requests: 10, ..patient_options() }).await;
     let mut client = member.client().await;
     client.ask(CREATE, &create("/n", PERSISTENT)).await;
     for round in 0..100_u32 {
@@ -36,7 +37,7 @@ async fn pipelined_requests_are_answered_in_order_and_see_each_other() {
 
 #[tokio::test]
 async fn a_sync_stands_between_the_writes_before_and_after_it() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", PERSISTENT)).await;
     for _ in 0..50 {
@@ -51,7 +52,7 @@ async fn a_sync_stands_between_the_writes_before_and_after_it() {
 
 #[tokio::test]
 async fn an_event_comes_before_any_answer_that_saw_its_cause() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut writer = member.client().await;
     let mut watcher = member.client().await;
     writer.call(CREATE, &create("/n", PERSISTENT)).await;
@@ -74,7 +75,7 @@ async fn an_event_comes_before_any_answer_that_saw_its_cause() {
 
 #[tokio::test]
 async fn news_of_a_later_request_waits_for_the_answer_to_an_earlier_one() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", PERSISTENT)).await;
     for _ in 0..100 {
@@ -90,7 +91,7 @@ async fn news_of_a_later_request_waits_for_the_answer_to_an_earlier_one() {
 
 #[tokio::test]
 async fn own_changes_are_told_before_they_are_answered() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     assert_eq!(client.call(EXISTS, &with_watch("/n", true)).await.code, -101);
     client.call(GET_CHILDREN, &with_watch("/", true)).await;
@@ -106,7 +107,7 @@ async fn own_changes_are_told_before_they_are_answered() {
 
 #[tokio::test]
 async fn a_client_that_does_not_read_is_held_back_and_loses_nothing() {
-    let member = Member::start(ZooKeeperOptions { output_bytes: 1000, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { output_bytes: 1000, ..patient_options() }).await;
     let mut client = member.client().await;
     let large = vec![b'x'; 50_000];
     client.call(CREATE, &create("/n", PERSISTENT)).await;
@@ -124,8 +125,8 @@ async fn a_client_that_does_not_read_is_held_back_and_loses_nothing() {
 #[tokio::test]
 async fn a_client_that_watches_its_own_haste_is_slowed_down_and_loses_nothing() {
     const ADD_WATCH: i32 = 106;
-    let limits = Limits { mailbox_changes: 64, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { mailbox_changes: 64, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", PERSISTENT)).await;
     let persistent = [buffer(b"/n"), vec![0; 4]].concat();
@@ -145,8 +146,8 @@ async fn a_client_that_watches_its_own_haste_is_slowed_down_and_loses_nothing() 
 #[tokio::test]
 async fn a_value_larger_than_the_mailbox_is_told_to_who_watches_its_node() {
     const ADD_WATCH: i32 = 106;
-    let limits = Limits { client_memory_bytes: 4 << 20, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { client_memory_bytes: 4 << 20, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut writer = member.client().await;
     let mut watcher = member.client().await;
     writer.call(CREATE, &create("/n", PERSISTENT)).await;
@@ -168,8 +169,8 @@ async fn transactions_larger_than_the_mailbox_are_told_whole_to_who_watches_them
     const ADD_WATCH: i32 = 106;
     const MULTI: i32 = 14;
     const PARTS: usize = 40;
-    let limits = Limits { mailbox_changes: 16, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { mailbox_changes: 16, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut client = member.client().await;
     let recursive = [buffer(b"/"), vec![0, 0, 0, 1]].concat();
     assert_eq!(client.call(ADD_WATCH, &recursive).await.code, 0);
@@ -191,8 +192,8 @@ async fn transactions_larger_than_the_mailbox_are_told_whole_to_who_watches_them
 async fn a_transaction_that_changes_too_much_is_refused_before_its_connection_ends() {
     const MULTI: i32 = 14;
     const BAD_ARGUMENTS: i32 = -8;
-    let limits = Limits { change_bytes: 10_000, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { change_bytes: 10_000, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut client = member.client().await;
     let paths: Vec<String> = (0..2000).map(|part| format!("/n{part}")).collect();
     let refused = client.call(MULTI, &create_all(&paths)).await;
@@ -204,7 +205,7 @@ async fn a_transaction_that_changes_too_much_is_refused_before_its_connection_en
 
 #[tokio::test]
 async fn requests_that_were_taken_are_answered_before_the_member_stops() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let taken = || member.reports.answer("server_stats").unwrap()["server_stats"]["packets_received"].as_u64().unwrap();
     let mut client = member.client().await;
     let before = taken();
@@ -228,7 +229,7 @@ async fn requests_that_were_taken_are_answered_before_the_member_stops() {
 
 #[tokio::test]
 async fn a_burst_of_reads_gets_the_same_answers_with_and_without_watches() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut plain = member.client().await;
     let mut watching = member.client().await;
     plain.call(CREATE, &create_for("/closed", PERSISTENT, "sasl", "other")).await;

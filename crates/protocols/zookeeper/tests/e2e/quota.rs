@@ -1,9 +1,9 @@
 //! An exhausted quota: growth is refused, and deletions succeed.
 
-use conclave_zookeeper::ZooKeeperOptions;
 use node::Limits;
+use test_kit::patient_limits;
 
-use crate::client::{CREATE, GET_DATA, Member, PERSISTENT, SET_DATA, create, set_data, with_watch};
+use crate::client::{CREATE, GET_DATA, Member, PERSISTENT, SET_DATA, create, patient_options, set_data, with_watch};
 
 const OK: i32 = 0;
 /// The server cannot do it. Every client knows this one: the code of quotas is younger than many of them.
@@ -11,8 +11,8 @@ const SYSTEM_ERROR: i32 = -1;
 
 #[tokio::test]
 async fn growth_is_refused_and_the_connection_goes_on() {
-    let limits = Limits { quota_soft_bytes: 4_000, quota_hard_bytes: 8_000, ..Limits::default() };
-    let member = Member::limited(ZooKeeperOptions::default(), limits).await;
+    let limits = Limits { quota_soft_bytes: 4_000, quota_hard_bytes: 8_000, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
     let mut client = member.client().await;
     assert_eq!(client.call(CREATE, &create("/n", PERSISTENT)).await.code, OK);
     assert_eq!(client.call(CREATE, &create("/m", PERSISTENT)).await.code, OK);

@@ -3,18 +3,17 @@
 use std::time::Duration;
 
 use conclave_zookeeper::ZooKeeperOptions;
-use node::Limits;
-use test_kit::eventually;
+use test_kit::{eventually, patient_limits};
 
 use crate::client::{
     CLOSE, CREATE, Client, EXISTS, GET_DATA, Member, PERSISTENT, PING, Raw, SET_DATA, SYNC, connect_request, create,
-    set_data, with_watch,
+    patient_options, set_data, with_watch,
 };
 
 const NOT_READ_ONLY: i32 = -119;
 
 fn options() -> ZooKeeperOptions {
-    ZooKeeperOptions { read_only_mode: true, tick: Duration::from_millis(100), ..ZooKeeperOptions::default() }
+    ZooKeeperOptions { read_only_mode: true, tick: Duration::from_millis(100), ..patient_options() }
 }
 
 /// A member that has lost its quorum, and believes it.
@@ -102,7 +101,7 @@ async fn words_tell_that_a_member_can_only_be_read() {
 
 #[tokio::test]
 async fn a_member_that_has_had_no_leader_since_its_start_is_not_read() {
-    let member = Member::of(3, options(), Limits::default()).await;
+    let member = Member::of(3, options(), patient_limits()).await;
     // The member closes all connections when it would turn read-only.
     assert!(member.raw().await.frame().await.is_none());
     assert_ne!(member.reports.answer("isro").unwrap()["read_only"], true);

@@ -2,12 +2,12 @@
 
 use conclave_zookeeper::ZooKeeperOptions;
 
-use crate::client::{AUTH, Client, Member, RECONFIG, buffer};
+use crate::client::{AUTH, Client, Member, RECONFIG, buffer, patient_options};
 
 const SUPER: &str = "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=";
 
 fn options() -> ZooKeeperOptions {
-    ZooKeeperOptions { reconfig: true, super_digest: Some(SUPER.to_owned()), ..ZooKeeperOptions::default() }
+    ZooKeeperOptions { reconfig: true, super_digest: Some(SUPER.to_owned()), ..patient_options() }
 }
 
 fn wish(joining: Option<&str>, leaving: Option<&str>, version: i64) -> Vec<u8> {

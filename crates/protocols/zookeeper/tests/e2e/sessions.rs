@@ -3,13 +3,15 @@
 use std::time::{Duration, Instant};
 
 use conclave_zookeeper::ZooKeeperOptions;
-use node::Limits;
+use test_kit::patient_limits;
 
-use crate::client::{CLOSE, CREATE, Client, EPHEMERAL, EXISTS, Member, PING, connect_request, create, with_watch};
+use crate::client::{
+    CLOSE, CREATE, Client, EPHEMERAL, EXISTS, Member, PING, connect_request, create, patient_options, with_watch,
+};
 
 #[tokio::test]
 async fn timeouts_are_negotiated_within_bounds() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     for (wanted, granted) in [(-1, 4000), (0, 4000), (3999, 4000), (10_000, 10_000), (i32::MAX, 40_000)] {
         assert_eq!(member.client_for(wanted).await.timeout_milliseconds, granted, "{wanted}");
     }
@@ -19,8 +21,8 @@ async fn timeouts_are_negotiated_within_bounds() {
 async fn a_member_without_a_majority_sends_clients_away_at_once() {
     // Nothing else ends a connection here: the client would wait for ten minutes.
     const LONG: Duration = Duration::from_secs(600);
-    let options = ZooKeeperOptions { leaderless_timeout: LONG, ..ZooKeeperOptions::default() };
-    let member = Member::of(3, options, Limits { request_timeout: LONG, ..Limits::default() }).await;
+    let options = ZooKeeperOptions { leaderless_timeout: LONG, ..patient_options() };
+    let member = Member::of(3, options, patient_limits()).await;
     for _ in 0..3 {
         let mut raw = member.raw().await;
         raw.send_frame(&connect_request(0, 4000, 0, [0; 16])).await;
@@ -45,7 +47,7 @@ async fn without_a_leader_the_session_timeout_decides_when_a_connection_closes()
 #[tokio::test]
 async fn a_session_that_is_heard_of_lives_and_one_that_is_not_ends() {
     const TIMEOUT: Duration = Duration::from_secs(4);
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut living = member.client_for(40_000).await;
     assert_eq!(living.call(CREATE, &create("/living", EPHEMERAL)).await.code, 0);
     let mut silent = member.client_for(4000).await;
@@ -70,7 +72,7 @@ async fn a_session_that_is_heard_of_lives_and_one_that_is_not_ends() {
 
 #[tokio::test]
 async fn a_session_moves_to_a_new_connection_with_its_nodes() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut first = member.client().await;
     first.call(CREATE, &create("/e", EPHEMERAL)).await;
     let mut second = member.resume(first.session, first.password).await;
@@ -81,7 +83,7 @@ async fn a_session_moves_to_a_new_connection_with_its_nodes() {
 
 #[tokio::test]
 async fn a_session_without_its_password_is_no_session_and_its_owner_is_not_disturbed() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut owner = member.client().await;
     for (session, password) in [(owner.session, [1; 16]), (owner.session + 1, owner.password)] {
         let mut thief: Client = member.resume(session, password).await;
@@ -93,7 +95,7 @@ async fn a_session_without_its_password_is_no_session_and_its_owner_is_not_distu
 
 #[tokio::test]
 async fn a_closed_session_is_gone_at_once() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut watcher = member.client().await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/e", EPHEMERAL)).await;
@@ -106,7 +108,7 @@ async fn a_closed_session_is_gone_at_once() {
 
 #[tokio::test]
 async fn a_client_from_another_world_is_refused() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut raw = member.raw().await;
     raw.send_frame(&connect_request(1 << 40, 4000, 0, [0; 16])).await;
     assert_eq!(raw.frame().await, None);
@@ -114,7 +116,7 @@ async fn a_client_from_another_world_is_refused() {
 
 #[tokio::test]
 async fn sessions_outlive_the_front_end() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let client = member.client().await;
     let before = member.running.handle().view().lease_count();
     drop(client);

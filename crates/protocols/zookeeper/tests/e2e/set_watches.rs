@@ -1,8 +1,6 @@
 //! Watches that a client takes along to its next connection.
 
-use conclave_zookeeper::ZooKeeperOptions;
-
-use crate::client::{AUTH, CREATE, Member, buffer, create, create_closed};
+use crate::client::{AUTH, CREATE, Member, buffer, create, create_closed, patient_options};
 
 const SET_WATCHES: i32 = 101;
 
@@ -15,7 +13,7 @@ fn waiting_for(path: &str) -> Vec<u8> {
 
 #[tokio::test]
 async fn what_was_missed_is_told_only_to_clients_that_may_read_it() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut owner = member.client().await;
     let credentials = [&0_i32.to_be_bytes()[..], &buffer(b"digest"), &buffer(b"bob:secret")].concat();
     assert_eq!(owner.call(AUTH, &credentials).await.code, 0);

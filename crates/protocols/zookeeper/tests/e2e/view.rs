@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use crate::authentication::auth;
 use crate::client::{
-    AUTH, CREATE, EPHEMERAL, EXISTS, GET_CHILDREN, Member, PERSISTENT, SET_DATA, create, set_data, with_watch,
+    AUTH, CREATE, EPHEMERAL, EXISTS, GET_CHILDREN, Member, PERSISTENT, SET_DATA, create, patient_options, set_data,
+    with_watch,
 };
 
 /// All resources of a kind as JSON, read in pages of two.
@@ -28,7 +29,7 @@ fn names(items: &[Value]) -> Vec<&str> {
 
 #[tokio::test]
 async fn the_view_lists_nodes_sessions_watches_and_clients_in_pages() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut first = member.client().await;
     let mut second = member.client().await;
     assert_eq!(first.call(AUTH, &auth("digest", b"ada:secret")).await.code, 0);
@@ -79,7 +80,7 @@ async fn the_view_lists_nodes_sessions_watches_and_clients_in_pages() {
 
 #[tokio::test]
 async fn a_reached_quota_and_many_watches_are_problems() {
-    let member = Member::start(ZooKeeperOptions { watch_bytes: 64 << 10, ..ZooKeeperOptions::default() }).await;
+    let member = Member::start(ZooKeeperOptions { watch_bytes: 64 << 10, ..patient_options() }).await;
     let mut client = member.client().await;
     let limits = "/zookeeper/quota/app/zookeeper_limits";
     for path in ["/app", "/zookeeper/quota/app", limits] {

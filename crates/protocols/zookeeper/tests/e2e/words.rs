@@ -5,7 +5,7 @@ use conclave_zookeeper::ZooKeeperOptions;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::client::{CREATE, GET_DATA, Member, Raw, create, with_watch};
+use crate::client::{CREATE, GET_DATA, Member, Raw, create, patient_options, with_watch};
 
 async fn say(member: &Member, word: &str) -> String {
     let mut raw = member.raw().await;
@@ -15,7 +15,7 @@ async fn say(member: &Member, word: &str) -> String {
 
 #[tokio::test]
 async fn reports_have_the_lines_that_scripts_look_for() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/n", 0)).await;
 
@@ -59,7 +59,7 @@ async fn reports_have_the_lines_that_scripts_look_for() {
 
 #[tokio::test]
 async fn the_version_says_when_it_was_built() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let srvr = say(&member, "srvr").await;
     let built = srvr.lines().next().unwrap().split_once(", built on ").unwrap().1;
     let form: String = built.chars().map(|char| if char.is_ascii_digit() { '0' } else { char }).collect();
@@ -69,7 +69,7 @@ async fn the_version_says_when_it_was_built() {
 
 #[tokio::test]
 async fn the_data_folder_is_reported_as_it_is_on_the_disk() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let size = |text: &str, name: &str| {
         let value =
             text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_else(|| panic!("no {name} in {text}"));
@@ -87,12 +87,11 @@ async fn the_data_folder_is_reported_as_it_is_on_the_disk() {
 
 #[tokio::test]
 async fn an_address_of_the_older_kind_is_shown_as_one_on_a_port_for_both() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let Ok(listener) = TcpListener::bind("[::]:0").await else { return };
     let address = listener.local_addr().unwrap();
     let (_stop, stopped) = watch::channel(false);
-    let service =
-        conclave_zookeeper::ZooKeeperService::new(member.running.handle(), ZooKeeperOptions::default(), address);
+    let service = conclave_zookeeper::ZooKeeperService::new(member.running.handle(), patient_options(), address);
     tokio::spawn(service.serve(vec![listener.into()], stopped));
     let mut raw = Raw { socket: TcpStream::connect(("127.0.0.1", address.port())).await.unwrap() };
     raw.send(b"cons").await;
@@ -102,7 +101,7 @@ async fn an_address_of_the_older_kind_is_shown_as_one_on_a_port_for_both() {
 
 #[tokio::test]
 async fn what_dashboards_look_for_is_measured() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let client = member.client().await;
     let resumed = member.resume(client.session, client.password).await;
     assert_eq!(resumed.session, client.session);
@@ -126,7 +125,7 @@ async fn what_dashboards_look_for_is_measured() {
 
 #[tokio::test]
 async fn words_off_the_whitelist_are_not_answered() {
-    let options = ZooKeeperOptions { words: ["ruok".to_owned()].into(), ..ZooKeeperOptions::default() };
+    let options = ZooKeeperOptions { words: ["ruok".to_owned()].into(), ..patient_options() };
     let member = Member::start(options).await;
     assert_eq!(say(&member, "ruok").await, "imok");
     assert_eq!(say(&member, "mntr").await, "mntr is not executed because it is not in the whitelist.\n");
@@ -137,8 +136,7 @@ async fn words_off_the_whitelist_are_not_answered() {
 async fn words_that_tools_and_clients_live_on_are_answered_off_any_whitelist() {
     for (read_only_mode, isro) in [(false, "isro is not executed because it is not in the whitelist.\n"), (true, "rw")]
     {
-        let member =
-            Member::start(ZooKeeperOptions { words: [].into(), read_only_mode, ..ZooKeeperOptions::default() }).await;
+        let member = Member::start(ZooKeeperOptions { words: [].into(), read_only_mode, ..patient_options() }).await;
         // Who has a session knows that the member serves.
         member.client().await;
         assert!(say(&member, "srvr").await.contains("\nMode: standalone\n"));
@@ -148,7 +146,7 @@ async fn words_that_tools_and_clients_live_on_are_answered_off_any_whitelist() {
 
 #[tokio::test]
 async fn watches_sessions_and_counters_are_reported() {
-    let member = Member::start(ZooKeeperOptions::default()).await;
+    let member = Member::start(patient_options()).await;
     let mut client = member.client().await;
     client.call(CREATE, &create("/e", 1)).await;
     client.call(GET_DATA, &with_watch("/e", true)).await;
@@ -174,7 +172,7 @@ async fn watches_sessions_and_counters_are_reported() {
 
 #[tokio::test]
 async fn conf_ends_with_the_version_of_the_membership() {
-    let (member, _peer) = Member::with_peer(ZooKeeperOptions::default()).await;
+    let (member, _peer) = Member::with_peer(patient_options()).await;
     let _client = member.client().await;
     let conf = say(&member, "conf").await;
     assert!(conf.lines().last().unwrap().starts_with("version="), "{conf}");

@@ -106,14 +106,13 @@ async fn finish(remote: &mut Remote<'_>, group: &str, worker: &str, eviction: &E
 #[cfg(test)]
 mod tests {
     use etcd::wire::etcdserverpb::kv_client::KvClient;
-    use test_kit::{Cluster, WAIT_TIMEOUT};
+    use test_kit::Cluster;
 
     use super::*;
 
     #[tokio::test]
     async fn an_evicted_key_outlives_its_lease_by_the_ttl_also_after_an_interruption() {
-        let limits = node::Limits { request_timeout: WAIT_TIMEOUT, ..node::Limits::default() };
-        let node = Cluster::of(1).serving(&etcd::FRONT_END, &[]).limits(limits).start_one().await;
+        let node = Cluster::of(1).serving(&etcd::FRONT_END, &[]).start_one().await;
         let access = etcd::Access::to(&node.address(0));
         let mut remote = Remote::reach(&access).await.unwrap();
         let channel = remote.member.channel();

@@ -10,7 +10,7 @@ use etcd::wire::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd::wire::etcdserverpb::{self as wire, AlarmType};
 use frontend::view::Summary;
 use frontend::{ConnectionBudget, UnknownSubject};
-use test_kit::{Cluster, WAIT_TIMEOUT, eventually};
+use test_kit::{Cluster, eventually, patient_limits};
 
 use super::*;
 use crate::values::{Shard, Status, decode};
@@ -27,7 +27,6 @@ struct Member {
 
 impl Member {
     async fn new(settings: Settings, limits: node::Limits) -> Member {
-        let limits = node::Limits { request_timeout: WAIT_TIMEOUT, ..limits };
         let node = Cluster::of(1).serving(&etcd::FRONT_END, &[]).limits(limits).start_one().await;
         let client = etcd::Access::to(&node.address(0)).reach().await.unwrap();
         let driver = Driver::new(node.handle().connection(etcd::PROTOCOL), settings, 128);
@@ -35,7 +34,7 @@ impl Member {
     }
 
     async fn driven(settings: Settings) -> Member {
-        let member = Member::new(settings, node::Limits::default()).await;
+        let member = Member::new(settings, patient_limits()).await;
         member.start();
         member
     }
@@ -119,7 +118,7 @@ async fn a_group_fails_over_and_ends_with_its_keys_and_so_do_the_threads() {
 
 #[tokio::test]
 async fn it_writes_while_authentication_is_on() {
-    let member = Member::new(Settings::default(), node::Limits::default()).await;
+    let member = Member::new(Settings::default(), patient_limits()).await;
     member.put("g", Key::Spec, ONE_SHARD, 0).await;
     member.register("g", "a").await;
     let mut auth = AuthClient::new(member.client.channel());
@@ -134,7 +133,7 @@ async fn it_writes_while_authentication_is_on() {
 
 #[tokio::test]
 async fn a_group_without_space_is_a_problem_until_the_alarm_ends() {
-    let member = Member::new(Settings::default(), node::Limits::default()).await;
+    let member = Member::new(Settings::default(), patient_limits()).await;
     member.put("g", Key::Spec, ONE_SHARD, 0).await;
     member.register("g", "a").await;
     member.alarm(AlarmAction::Activate).await;
@@ -205,7 +204,7 @@ async fn a_small_group_fails_over_while_a_large_one_computes() {
 
 #[tokio::test]
 async fn a_watch_that_overflows_goes_on_in_the_history_without_a_new_list() {
-    let member = Member::new(Settings::default(), node::Limits { mailbox_changes: 4, ..node::Limits::default() }).await;
+    let member = Member::new(Settings::default(), node::Limits { mailbox_changes: 4, ..patient_limits() }).await;
     member.register("g", "a").await;
     member.put("g", Key::Spec, r#"{"shards":{"job":200},"stateful":false}"#, 0).await;
     member.start();
@@ -219,7 +218,7 @@ async fn a_watch_that_overflows_goes_on_in_the_history_without_a_new_list() {
 
 #[tokio::test]
 async fn a_watch_gives_whole_revisions_once_or_says_that_they_are_compacted() {
-    let limits = node::Limits { mailbox_changes: 2, ..node::Limits::default() };
+    let limits = node::Limits { mailbox_changes: 2, ..patient_limits() };
     let member = Member::new(Settings::default(), limits).await;
     let handle = member.node.handle();
     let prefix = Bytes::from(keys::prefix("g"));
@@ -286,7 +285,7 @@ async fn why_lists_the_groups_and_explains_a_group_and_a_shard() {
 
 #[tokio::test]
 async fn why_reads_one_shard_of_a_group_with_a_million_replicas() {
-    let member = Member::new(Settings::default(), node::Limits::default()).await;
+    let member = Member::new(Settings::default(), patient_limits()).await;
     member.put("g", Key::Accepted, r#"{"shards":{"a":1,"job":499999},"stateful":true,"replicas":2}"#, 0).await;
     member.register("g", "a").await;
     member.register("g", "b").await;

@@ -32,8 +32,8 @@ const PORTS: [u64; 2] = [8001, 8002];
 const MARKERS: u64 = 9000;
 /// The pause before a request is repeated.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Settings with which no stall of a busy machine ends an instance or a request.
-const PATIENT: [&str; 3] = ["limits.request_timeout=60s", "nacos.session_timeout=1h", "nacos.keepalive_timeout=1h"];
+/// No stall of a busy machine ends an instance.
+const LONG_SESSIONS: [&str; 1] = ["nacos.session_timeout=1h"];
 /// Three of the five publishers die with their members. A hold would keep their instances for minutes.
 const NO_HOLDS: [&str; 1] = ["nacos.hold_time=0s"];
 
@@ -182,7 +182,11 @@ impl Clients {
 /// # Errors
 /// Fails if a publication is lost, a listener or subscriber stays silent, or a living instance leaves a list.
 pub fn run(client: impl Fn() -> Command, kills: Kills) -> anyhow::Result<()> {
-    let mut ensemble = Ensemble::start_with(3, if kills == Kills::Leader { &PATIENT } else { &NO_HOLDS })?;
+    let mut ensemble = if kills == Kills::Leader {
+        Ensemble::start_with(3, &LONG_SESSIONS)?
+    } else {
+        Ensemble::start_with_deadlines(3, &NO_HOLDS)?
+    };
     let servers = ensemble.nacos();
     let members = ensemble.members().to_vec();
     let programs = PORTS.iter().map(|&port| Program::start(client(), &servers, port)).collect::<Result<_, _>>()?;

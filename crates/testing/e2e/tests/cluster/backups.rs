@@ -30,7 +30,7 @@ pub(crate) fn refused(arguments: &[&str]) -> String {
 
 #[test]
 fn a_backup_comes_from_any_member_with_a_quorum_and_without_one_only_on_request() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[]).unwrap();
     let [first, second, last] = [0, 1, 2].map(|at| ensemble.members()[at].clone());
     let folder = tempfile::tempdir().unwrap();
     let [named, found, stale] = ["named", "found", "stale"].map(|name| folder.path().join(name));
@@ -243,7 +243,7 @@ fn piped_once(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
 
 #[test]
 fn a_backup_goes_through_pipes_and_a_cut_one_changes_nothing() {
-    let mut ensemble = Ensemble::start_with(1, &["limits.request_timeout=60s"]).unwrap();
+    let mut ensemble = Ensemble::start(1).unwrap();
     let member = ensemble.members()[0].clone();
     let value = || etcdctl(&member.etcd, &["get", "key", "--print-value-only"], "").unwrap_or_default();
     etcdctl(&member.etcd, &["put", "key", "saved"], "").unwrap();
@@ -280,7 +280,7 @@ fn a_backup_goes_through_pipes_and_a_cut_one_changes_nothing() {
 
 #[test]
 fn a_save_to_standard_output_fails_for_a_bad_backup_a_closed_pipe_and_a_terminal() {
-    let ensemble = Ensemble::start_with(1, &["limits.request_timeout=60s"]).unwrap();
+    let ensemble = Ensemble::start(1).unwrap();
     let member = &ensemble.members()[0];
     let save = ["snapshot", "save", "-", "--admin", &member.admin];
     let backup = piped(&save, b"").unwrap();

@@ -159,7 +159,7 @@ async fn oversized_requests_are_refused_with_the_error_that_clients_know() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn half_open_connections_harm_nobody_else() {
-    let ensemble = Ensemble::start_with(3, &["zookeeper.handshake_timeout=1s"]).unwrap();
+    let ensemble = Ensemble::start_with(3, &["zookeeper.receive_timeout=1s"]).unwrap();
     let member = &ensemble.members()[0];
     let mut bystander = Bystander::at(member).await;
     let mut held = Vec::new();
@@ -232,10 +232,9 @@ impl SingleMember {
     /// Runs the member until it can commit, then stops it cleanly.
     fn live_once(&self) {
         let config = self.config("m1.toml", |text| text);
-        let mut process = serve(&config, &self.folder.path().join("m1.log")).unwrap();
+        let mut process = serve(&config);
         admin::wait_until(self.admin(), "a leader", |report| report["can_commit"] == true).unwrap();
-        process.signal(Signal::TERM).unwrap();
-        assert!(process.ended().unwrap().0.success());
+        assert!(process.stop().success());
     }
 }
 
@@ -277,7 +276,7 @@ fn the_data_folder_of_another_member_is_refused_and_left_as_it_is() {
 fn a_data_folder_in_use_is_refused() {
     let solo = SingleMember::new();
     let config = solo.config("m1.toml", |text| text);
-    let _running = serve(&config, &solo.folder.path().join("m1.log")).unwrap();
+    let _running = serve(&config);
     admin::wait_until(solo.admin(), "a leader", |report| report["can_commit"] == true).unwrap();
     let elsewhere = SingleMember::new();
     let data = solo.folder.path().join("data");

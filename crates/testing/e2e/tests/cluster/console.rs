@@ -153,12 +153,7 @@ fn each_member_has_its_own_links_and_sessions_also_without_a_leader() {
 
 #[test]
 fn a_protocols_login_gives_its_users_rights_and_guesses_lock_nobody_out() {
-    let settings = [
-        "admin.anonymous_role=monitor",
-        "console.login_attempts=3",
-        "console.login_interval=24h",
-        "etcd.bcrypt_cost=4",
-    ];
+    let settings = ["admin.anonymous_role=monitor", "console.login_attempts=3", "console.login_interval=24h"];
     let ensemble = Ensemble::start_with(1, &settings).unwrap();
     for command in [
         "put /app/own own-value",

@@ -1,11 +1,24 @@
 //! `conclave dev`, as somebody sees it who tries things out.
 
-use conclave_e2e::admin;
+use std::fs::File;
+use std::path::Path;
+use std::process::Command;
+
 use conclave_e2e::clients::etcdctl;
-use conclave_e2e::ensemble::{Ensemble, dev, members};
+use conclave_e2e::ensemble::{Ensemble, members, serve};
 use conclave_e2e::process::{Process, send, wait_gone};
+use conclave_e2e::{admin, binary};
 use rustix::process::Signal;
 use serde_json::Value;
+use test_kit::PATIENT;
+
+/// Runs the command with its data in `data` and these further options, for a test that reads its output.
+pub(crate) fn dev(data: &Path, options: &[&str]) -> anyhow::Result<Process> {
+    let mut command = Command::new(binary());
+    command.args(["dev", "--parent", &std::process::id().to_string(), "--data"]).arg(data);
+    command.args(PATIENT.iter().flat_map(|setting| ["--set", setting])).args(options);
+    Process::start("conclave dev", command.stderr(File::create(data.with_extension("errors"))?))
+}
 
 /// Waits for the table and returns everything that was printed up to the line that ends it.
 fn hear_welcome(dev: &mut Process) -> Vec<String> {
@@ -78,7 +91,7 @@ fn a_failover_is_shown_as_it_happens_and_a_dead_member_stays_dead() {
     // The line that dev prints brings it back.
     let command = back.unwrap();
     let config = command.rsplit(' ').next().unwrap();
-    let _member = conclave_e2e::ensemble::serve(config.as_ref(), &folder.path().join("log")).unwrap();
+    let _member = serve(config.as_ref());
     dev.wait_for_line("the member's return", |line| line.starts_with(&format!("{leader} is back, pid "))).unwrap();
 
     dev.signal(Signal::INT).unwrap();
@@ -136,9 +149,9 @@ fn moved(text: &str) -> String {
 
 #[test]
 fn killing_dev_outright_leaves_no_member_behind() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let ensemble = Ensemble::start(3).unwrap();
     let pids: Vec<u32> = ensemble.members().iter().map(|member| member.pid).collect();
-    ensemble.dev().signal(Signal::KILL).unwrap();
+    send(ensemble.dev().id(), Signal::KILL).unwrap();
     pids.into_iter().for_each(|pid| wait_gone(pid).unwrap());
 }
 

@@ -30,7 +30,7 @@ fn refused(outcome: Result<String, String>, reason: &str) {
 
 #[test]
 fn etcdctl_administers_users_and_roles() {
-    let ensemble = Ensemble::start_with(3, &["etcd.bcrypt_cost=4"]).unwrap();
+    let ensemble = Ensemble::start(3).unwrap();
     let [one, two, three] = ensemble.members() else { panic!("three members were started") };
     let one = &one.etcd;
     let two = &two.etcd;
@@ -189,7 +189,7 @@ fn insisting<T>(message: T) -> tonic::Request<T> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_insists_on_a_leader_is_told_when_there_is_none() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[]).unwrap();
     let address = format!("http://{}", ensemble.member("m1").etcd);
     let channel = Channel::from_shared(address).unwrap().connect().await.unwrap();
     let create = pb::WatchCreateRequest { key: b"a".to_vec(), ..Default::default() };

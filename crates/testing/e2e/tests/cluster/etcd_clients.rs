@@ -33,7 +33,6 @@ pub(crate) fn certified_member(folder: &Path) -> Ensemble {
         format!("etcd.tls_certificate={}", folder.join("server.crt").display()),
         format!("etcd.tls_key={}", folder.join("server.key").display()),
         format!("etcd.tls_client_authorities={}", folder.join("ca.crt").display()),
-        "etcd.bcrypt_cost=4".to_owned(),
     ];
     Ensemble::start_with(1, &settings.each_ref().map(String::as_str)).unwrap()
 }

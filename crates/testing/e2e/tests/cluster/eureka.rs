@@ -82,7 +82,7 @@ fn instances_and_overrides_outlast_the_leader() {
 
 #[test]
 fn a_member_without_a_quorum_serves_its_last_full_list_and_refuses_the_rest() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[]).unwrap();
     ensemble.make_leader("m1").unwrap();
     let [_, _, mut last] = clients(&ensemble);
     wait_until("a registration", || last.register(&lasting("orders", "a", 81)));

@@ -7,14 +7,13 @@ use etcd_client::{Client, GetOptions, KvClient, PutOptions, WatchOptions};
 use crate::storage::{text, well};
 
 /// The limits that docs/reference/etcd.md names, a snapshot for each large value, and time for a busy machine.
-const SETTINGS: [&str; 7] = [
+const SETTINGS: [&str; 6] = [
     "etcd.max_request_bytes=50MiB",
     "limits.request_bytes=51MiB",
     "limits.change_bytes=56MiB",
     "limits.segment_bytes=456MiB",
     "limits.peer_queue_bytes=228MiB",
     "limits.snapshot_log_bytes=16MiB",
-    "limits.request_timeout=60s",
 ];
 
 /// The largest value beside a short key.

@@ -5,10 +5,10 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use conclave_e2e::ensemble::STEADY;
 use conclave_e2e::process::{CommandOutput, Process, run};
 use conclave_e2e::{binary, search_path};
 use tempfile::TempDir;
+use test_kit::STEADY;
 
 pub(crate) const HOSTS: [&str; 3] = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
 

@@ -92,7 +92,7 @@ fn two_empty_members_of_the_example_wait_for_the_third() {
         let file = folder.path().join(format!("{name}.toml"));
         let own = text.replace("member = \"m1\"", &format!("member = {name:?}")).replace("/var/lib/conclave", name);
         std::fs::write(&file, own).unwrap();
-        serve(&file, &file.with_extension("log")).unwrap()
+        serve(&file)
     });
     let waits = |report: &serde_json::Value| report.to_string().contains("waits for m3 (bootstrap.require_all)");
     admin::ask_until(&first_admin, "the wait for the third member", waits).unwrap();
@@ -107,7 +107,7 @@ fn an_open_admin_address_is_a_problem_once_etcd_demands_logins() {
     let everywhere = address.replace("127.0.0.1", "0.0.0.0");
     let keys = format!("listen.admin = {everywhere:?}\nmembers = [{{ {member} }}]");
     std::fs::write(&file, format!("ensemble = \"open\"\nmember = \"m1\"\ndata = \"data\"\n{keys}\n")).unwrap();
-    let _member = serve(&file, &file.with_extension("log")).unwrap();
+    let _member = serve(&file);
     wait_until("a ready member", || admin::get(&address, "/health").is_ok_and(|(code, _)| code == 200));
     let status = || run(Command::new(binary()).args(["status", "--admin", &address]), "").unwrap().output;
     assert!(!status().contains("open ports"));

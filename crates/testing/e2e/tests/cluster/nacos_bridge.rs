@@ -16,7 +16,7 @@ use crate::backups::refused;
 use crate::storage::{conclave, text, wait_for_words, well};
 
 const PASSWORD: &str = "password-of-the-old-servers";
-const LOGINS: &[&str] = &["nacos.authentication=true", "nacos.password_cost=4", "nacos.health_checks=false"];
+const LOGINS: &[&str] = &["nacos.authentication=true", "nacos.health_checks=false"];
 const CONFIG: &str = "/v1/cs/configs?tenant=dev&group=G&dataId=";
 /// These instances need no beat for an hour.
 const INSTANCE: &str = "/v1/ns/instance?ip=127.0.0.1&metadata=\

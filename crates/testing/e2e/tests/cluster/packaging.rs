@@ -6,9 +6,10 @@ use std::path::Path;
 use std::process::Command;
 
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::{Process, run};
+use conclave_e2e::process::run;
 use conclave_e2e::{admin, binary, free_addresses};
 use serde_json::Value;
+use test_kit::wait_until;
 
 const RULES: &str = include_str!("../../../../../packaging/prometheus-rules.yaml");
 const DASHBOARD: &str = include_str!("../../../../../packaging/grafana-dashboard.json");
@@ -175,10 +176,8 @@ fn the_health_check_of_the_image_works_with_the_example() {
     let before = ask(check);
     assert!(before.code == Some(1) && before.errors.contains("m1 is not alive"), "{before:?}");
 
-    let mut serve = Command::new("sh");
-    serve.args(["-c", "exec \"$@\" 2>&1", "sh"]).arg(binary()).args(["serve", "--config"]).arg(&file);
-    let mut member = Process::start("m1", serve.args(["--parent", &std::process::id().to_string()])).unwrap();
-    member.wait_for_line("its start", |line| line.contains("started") && line.contains("ports")).unwrap();
+    let member = conclave_e2e::ensemble::serve(&file);
+    wait_until("its start", || member.log().lines().any(|line| line.contains("started") && line.contains("ports")));
     let alive = ask(check);
     assert!(alive.success && alive.output.starts_with("m1 is alive"), "{alive:?}");
     let ready = ask(&["health".to_owned(), "--config".to_owned()]);

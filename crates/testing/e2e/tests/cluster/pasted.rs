@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use conclave_e2e::certificates::certificates;
-use conclave_e2e::ensemble::dev;
 use rustix::process::Signal;
 
 /// A block of properties below a line that begins like this is not compared.
@@ -54,7 +53,7 @@ fn shown(page: &str) -> BTreeSet<String> {
 /// What `conclave dev` prints with these settings, up to its last line of welcome.
 fn welcome(data: &Path, settings: &[String]) -> Vec<String> {
     let options: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
-    let mut dev = dev(data, &options).unwrap();
+    let mut dev = crate::dev::dev(data, &options).unwrap();
     let mut lines = Vec::new();
     let is_last = |line: &str| {
         lines.push(line.to_owned());

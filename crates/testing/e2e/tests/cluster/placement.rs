@@ -134,7 +134,7 @@ async fn a_failover_promotes_only_a_replica_in_sync() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_needs_only_its_own_keys_when_authentication_is_on() {
-    let ensemble = Ensemble::start_with(1, &["etcd.bcrypt_cost=4"]).unwrap();
+    let ensemble = Ensemble::start(1).unwrap();
     let mut client = Client::connect(ensemble.etcd(), None).await.unwrap();
     for name in ["root", "a"] {
         client.user_add(name, "password", None).await.unwrap();

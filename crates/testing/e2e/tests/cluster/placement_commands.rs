@@ -102,14 +102,11 @@ impl Jobs {
     }
 }
 
-/// A played worker ends at its first failed request, so no stall may time one out.
-pub(crate) const NO_TIMEOUT: &str = "limits.request_timeout=600s";
-
 const SPEC: &str = r#"{"shards":{"orders":4},"stateful":true,"replicas":2,"zones":["a","b"]}"#;
 
 #[test]
 fn an_operator_applies_plans_moves_and_drains() {
-    let ensemble = Ensemble::start_with(1, &["placement.replicas=100", NO_TIMEOUT]).unwrap();
+    let ensemble = Ensemble::start_with(1, &["placement.replicas=100"]).unwrap();
     let jobs = Jobs::start(&ensemble.member("m1").etcd, &["a1", "a2", "b1"]);
     jobs.assert_fails("apply jobs -", r#"{"shards":{"orders":4},"stateful":true,"replicas":0}"#, "`replicas`");
     assert!(jobs.ok("apply jobs - --dry-run", SPEC).starts_with("The plan has 8 copies"));
@@ -147,7 +144,7 @@ fn an_operator_applies_plans_moves_and_drains() {
 
 #[test]
 fn an_operator_promotes_a_stale_replica() {
-    let ensemble = Ensemble::start_with(1, &[NO_TIMEOUT]).unwrap();
+    let ensemble = Ensemble::start(1).unwrap();
     let jobs = Jobs::start(&ensemble.member("m1").etcd, &["a1"]);
     let spec = |replicas| format!(r#"{{"shards":{{"orders":1}},"stateful":true,"replicas":{replicas}}}"#);
     jobs.ok("apply jobs - --wait", &spec(1));

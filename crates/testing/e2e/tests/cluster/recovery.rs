@@ -12,6 +12,7 @@ use conclave_e2e::process::run;
 use conclave_e2e::{admin, binary};
 use rustix::process::Signal;
 use serde_json::Value;
+use test_kit::Wait;
 
 use crate::storage::{conclave, diary, revision, text, wait_for_same_state, wait_for_words, well};
 
@@ -178,10 +179,10 @@ fn a_backup_folder_that_hangs_keeps_no_member_from_starting_or_ending() {
     config.write_all(b"\n[backup]\nfolder = \"backup\"\nflush_interval = \"100ms\"\n").unwrap();
     let mut holder = script("hold.py", &[text(&folder.join("lock"))]).unwrap();
     holder.wait_for_line("hold of the file", |line| line == "held").unwrap();
-    let process = serve(&member.config, &member.config.with_extension("log")).unwrap();
-    let serves = |report: &Value| report["pid"] == process.number() && report["can_commit"] == true;
+    let mut process = serve(&member.config);
+    let serves = |report: &Value| report["pid"] == process.id() && report["can_commit"] == true;
     admin::wait_until(&member.admin, "a member that commits", serves).unwrap();
     holder.wait_for_line("a member that hangs", |line| line == "somebody waits").unwrap();
-    process.signal(Signal::TERM).unwrap();
-    assert!(process.is_gone_within(ENDS_WITHIN).unwrap(), "it waits for the folder of its backup");
+    conclave_e2e::process::send(process.id(), Signal::TERM).unwrap();
+    Wait::new("the end of the member").timeout(ENDS_WITHIN).until(|| process.exit_status()).unwrap();
 }

@@ -39,7 +39,7 @@ fn answer(address: &str, request: &[u8]) -> Vec<u8> {
 
 #[test]
 fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[]).unwrap();
     let member = ensemble.member("m1").clone();
     etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
     ["m2", "m3"].iter().for_each(|name| ensemble.kill(name).unwrap());

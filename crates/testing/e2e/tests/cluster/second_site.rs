@@ -1,7 +1,7 @@
 //! The page on a second site: its commands run as they stand, with free loopback ports in place of its addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, OpenOptions};
+use std::fs::{self};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use conclave_e2e::process::{CommandOutput, Process, run};
+use conclave_e2e::process::{CommandOutput, run};
 use conclave_e2e::{admin, binary, free_addresses};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use test_kit::wait_until;
+use test_kit::{MemberProcess, wait_until};
 
 use crate::manual::blocks;
 use crate::storage::wait_for_words;
@@ -32,7 +32,7 @@ pub(crate) fn shell(folder: &Path, commands: &str, input: &str) -> CommandOutput
 
 /// The members `m1` to `m6`, in one folder.
 struct Sites {
-    running: BTreeMap<u8, Process>,
+    running: BTreeMap<u8, MemberProcess>,
     /// The ports of the test, by the addresses of the page.
     addresses: BTreeMap<String, String>,
     folder: TempDir,
@@ -58,8 +58,7 @@ impl Sites {
         let voters: Vec<u8> = (1..).take(entries.len()).collect();
         for id in &voters {
             let own = format!("ensemble = {ENSEMBLE:?}\nmember = \"m{id}\"\ndata = \"m{id}\"\n");
-            let common = "[timing]\nelection_min = \"4s\"\nelection_max = \"6s\"\n";
-            fs::write(sites.file(*id, "toml"), format!("{own}{members}{common}")).unwrap();
+            fs::write(sites.file(*id, "toml"), format!("{own}{members}")).unwrap();
         }
         sites.serve(&voters);
         sites.wait_for_voters(1, entries.len());
@@ -85,11 +84,9 @@ impl Sites {
     /// The variable counts only for a member whose entry has no zone.
     fn serve(&mut self, members: &[u8]) {
         for &member in members {
-            let log = OpenOptions::new().create(true).append(true).open(self.file(member, "log")).unwrap();
-            let mut command = Command::new(binary());
-            command.args(["serve", "--parent", &std::process::id().to_string(), "--config"]);
-            command.arg(self.file(member, "toml")).env("CONCLAVE_ZONE", "c").stderr(log);
-            self.running.insert(member, Process::start("conclave serve", &mut command).unwrap());
+            let config = self.file(member, "toml");
+            self.running
+                .insert(member, MemberProcess::serve(Command::new(binary()).env("CONCLAVE_ZONE", "c"), &config));
         }
     }
 
@@ -98,7 +95,7 @@ impl Sites {
     }
 
     fn exit_code(&mut self, member: u8) -> Option<i32> {
-        self.running.remove(&member).unwrap().ended().unwrap().0.code()
+        self.running.remove(&member).unwrap().wait_for_exit("the end of the member").code()
     }
 
     fn move_aside(&self, member: u8) {

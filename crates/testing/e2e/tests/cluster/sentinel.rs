@@ -17,16 +17,12 @@ use rustix::process::Signal;
 use test_kit::wait_until;
 
 const NAME: &str = "orders";
-const PATIENT: [&str; 4] = [
-    "sentinel.down_after=600s",
-    "sentinel.catch_up_timeout=600s",
-    "sentinel.read_timeout=600s",
-    "limits.request_timeout=600s",
-];
+/// No stall of the machine makes a server count as down.
+const NEVER_DOWN: [&str; 1] = ["sentinel.down_after=600s"];
 
 /// Members, and the Sentinel address of the first.
 fn start_members(count: usize, settings: &[&str]) -> (Ensemble, String) {
-    let ensemble = Ensemble::start_with(count, &[&PATIENT, settings].concat()).unwrap();
+    let ensemble = Ensemble::start_with(count, &[&NEVER_DOWN, settings].concat()).unwrap();
     let sentinel = ensemble.member("m1").sentinel.clone();
     (ensemble, sentinel)
 }

@@ -42,7 +42,7 @@ fn column(list: &Value, field: &str) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
-    let mut ensemble = Ensemble::start(3).unwrap();
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[]).unwrap();
     ensemble.make_leader("m1").unwrap();
     let m1 = ensemble.member("m1").clone();
     let mut etcd = etcd_client::Client::connect([&m1.etcd], None).await.unwrap();

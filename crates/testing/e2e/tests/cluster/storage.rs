@@ -207,13 +207,12 @@ fn an_emptied_folder_under_an_old_id_is_refused_by_the_peers() {
     etcdctl(&peer.etcd, &["put", "key", "value"], "").unwrap();
     ensemble.kill(&lost.name).unwrap();
     std::fs::remove_dir_all(&lost.data).unwrap();
-    let own = ensemble.data().join("emptied.log");
-    let _emptied = serve(&lost.config, &own).unwrap();
+    let emptied = serve(&lost.config);
 
     let words = ["data folder of member ", "remove the member and add it again with an empty data folder"];
     wait_for_words("its peer", || peer.log(), &words);
     wait_for_words("the leader", || ensemble.member(&leader).log(), &words);
-    wait_for_words("the member itself", || std::fs::read_to_string(&own).unwrap(), &words);
+    wait_for_words("the member itself", || emptied.log(), &words);
     // With the peer gone only the emptied one could make a majority, and it is none.
     ensemble.kill(&peer.name).unwrap();
     admin::wait_until(&ensemble.member(&leader).admin, "no majority", |report| report["can_commit"] == false).unwrap();

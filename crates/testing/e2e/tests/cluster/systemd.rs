@@ -40,7 +40,7 @@ fn start(config: &Path, socket: &str, runtime: &Path) -> (MemberProcess, impl Fn
     systemd.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut program = Command::new(binary());
     program.env("NOTIFY_SOCKET", socket).env("RUNTIME_DIRECTORY", runtime);
-    (MemberProcess::serve(&mut program, config), move || {
+    (MemberProcess::serve_as_written(&mut program, config), move || {
         let mut message = [0; 256];
         let length = systemd.recv(&mut message).unwrap();
         String::from_utf8(message[..length].to_vec()).unwrap()

@@ -4,14 +4,13 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Command;
 
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::serve;
 use conclave_e2e::etcd::server::RealServer;
-use conclave_e2e::process::{Process, run};
+use conclave_e2e::process::run;
 use conclave_e2e::{admin, free_addresses};
 use test_kit::wait_until;
 
@@ -22,10 +21,6 @@ use crate::storage::{text, well};
 fn machine(number: u32) -> String {
     let [_, high, middle, low] = ((number << 22) | (std::process::id() & 0x3F_FFFF)).to_be_bytes();
     format!("127.{high}.{middle}.{low}")
-}
-
-fn start(config: &Path) -> Process {
-    serve(config, &config.with_extension("log")).unwrap()
 }
 
 fn wait_until_ready(address: &str) {
@@ -62,7 +57,7 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
     let config = path("m1.toml");
     let own = ["--config", text(&config)];
     assert!(well(&[&["preflight"], &own[..], &OF_THE_MACHINE].concat()).contains("the member waits until it is free"));
-    let _members = [start(&config), start(&path("m2.toml"))];
+    let _members = [serve(&config), serve(&path("m2.toml"))];
     admins.iter().for_each(|address| wait_until_ready(address));
     for command in [&["member", "list"][..], &["upgrade", "status"], &["why"]] {
         for way in [own, ["--admin", &admins[0]]] {
@@ -112,7 +107,7 @@ fn a_member_at_its_listen_address_is_known_by_the_certificate_for_its_listed_one
          [peers]\ntls_certificate = \"server.crt\"\ntls_key = \"server.key\"\ntls_authorities = \"ca.crt\"\n"
     );
     fs::write(&config, file).unwrap();
-    let _member = start(&config);
+    let _member = serve(&config);
     wait_until_ready(&listened);
     well(&["snapshot", "save", "--config", text(&config), text(&backup)]);
     assert!(well(&["member", "update", "m1", "--set", "priority=3", "--config", text(&config)]).contains("priority 3"));
@@ -137,7 +132,7 @@ fn a_zookeeper_server_for_encrypted_clients_becomes_a_member_without_a_plain_por
     let translated = well(&["config", "from-zoo-cfg", text(&path("zoo.cfg"))]);
     assert!(!translated.contains(":2181") && !translated.contains("etcd"), "{translated}");
     fs::write(path("m1.toml"), translated).unwrap();
-    let _member = start(&path("m1.toml"));
+    let _member = serve(&path("m1.toml"));
     wait_until_ready(&format!("{host}:7281"));
     let address = format!("{host}:2281");
     let encrypted = run(Command::new("openssl").args(["s_client", "-quiet", "-connect", &address]), "srvr").unwrap();
@@ -164,7 +159,7 @@ fn the_console_of_translated_nacos_servers_hears_all_members_and_is_linked() {
         // Another test has the usual ports at this address.
         let translated = translated.replace(":72", ":172");
         fs::write(&config, translated.replace("/var/lib/conclave", text(&config.with_extension("data")))).unwrap();
-        start(&config)
+        serve(&config)
     });
     for port in 17281..=17283 {
         wait_until_ready(&format!("{host}:{port}"));

@@ -2,12 +2,13 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use conclave_e2e::process::{Process, processor_time};
-use conclave_e2e::{admin, ensemble, free_addresses};
-use test_kit::Wait;
+use conclave_e2e::process::processor_time;
+use conclave_e2e::{admin, binary, free_addresses};
+use test_kit::{MemberProcess, Wait};
 
 use crate::command_line::{numbers, say};
 
@@ -19,7 +20,7 @@ const FIGURES: [(&str, &str); 3] =
     [("proportional (PSS), MiB", "Pss:"), ("without files, MiB", "Anonymous:"), ("resident (RSS), MiB", "Rss:")];
 
 struct Member {
-    process: Process,
+    process: MemberProcess,
     etcd: String,
     admin: String,
 }
@@ -73,7 +74,11 @@ fn start(folder: &Path, name: &str) -> anyhow::Result<Vec<Member>> {
     for (id, [_, etcd, admin]) in (1..).zip(addresses) {
         let file = folder.join(format!("{name}-m{id}.toml"));
         std::fs::write(&file, format!("ensemble = {name:?}\nmember = \"m{id}\"\ndata = \"{name}-m{id}\"\n{list}"))?;
-        members.push(Member { process: ensemble::serve(&file, &file.with_extension("log"))?, etcd, admin });
+        members.push(Member {
+            process: MemberProcess::serve_as_written(&mut Command::new(binary()), &file),
+            etcd,
+            admin,
+        });
     }
     Ok(members)
 }
@@ -96,11 +101,11 @@ fn term(member: &Member) -> anyhow::Result<u64> {
 }
 
 fn cpu_time(member: &Member) -> anyhow::Result<Duration> {
-    processor_time(member.process.number())
+    processor_time(member.process.id())
 }
 
 fn kibibytes(member: &Member, field: &str) -> anyhow::Result<u32> {
-    let file = format!("/proc/{}/smaps_rollup", member.process.number());
+    let file = format!("/proc/{}/smaps_rollup", member.process.id());
     let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
     let number = text.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().next());
     Ok(number.with_context(|| format!("{file} has no {field}"))?.parse()?)

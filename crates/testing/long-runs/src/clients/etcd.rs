@@ -35,7 +35,7 @@ pub(crate) fn watches_over_killed_leaders(program: &str) -> anyhow::Result<()> {
 
 /// What an administrator calls every day, as root, against one member and against all.
 pub(crate) fn administration_by_a_user(program: &Path) -> anyhow::Result<()> {
-    let ensemble = Ensemble::start_with(3, &["etcd.bcrypt_cost=4"])?;
+    let ensemble = Ensemble::start(3)?;
     let first = &ensemble.members()[0].etcd;
     let call = |arguments: &[&str]| etcdctl_at(program, first, arguments, "");
     let by_root = |arguments: &[&str]| call(&[&["--user", "root:secret"], arguments].concat());

@@ -151,7 +151,7 @@ pub(crate) fn without_quorum() -> anyhow::Result<()> {
     /// Longer than the 30 seconds after which an instance without beats is removed.
     const OUTAGE: Duration = Duration::from_secs(35);
     const CONFIG: &str = "/v1/cs/configs?dataId=kept&group=DEFAULT_GROUP";
-    let mut ensemble = Ensemble::start(3)?;
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[])?;
     let runtime = Runtime::new()?;
     let address = ensemble.member("m1").nacos.clone();
     let server = http::Client::when_up(&address)?;

@@ -75,7 +75,7 @@ fn under_callgrind(folder: &Path) -> anyhow::Result<Ensemble> {
     fs::write(&script, SCRIPT)?;
     fs::set_permissions(&script, fs::Permissions::from_mode(0o700))?;
     std::os::unix::fs::symlink(binary().canonicalize()?, folder.join("conclave"))?;
-    let mut ensemble = Ensemble::start_with(3, &SLOW)?;
+    let mut ensemble = Ensemble::start_with_deadlines(3, &SLOW)?;
     let names = ["m1", "m2", "m3"];
     names.iter().try_for_each(|name| ensemble.kill(name))?;
     ensemble.use_program(&script);

@@ -70,7 +70,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
 impl Run {
     fn pass_through_states(&mut self) -> anyhow::Result<()> {
         let settings = ["etcd.quota_bytes=4MiB", "limits.slow_request=5ms"];
-        let mut ensemble = Ensemble::start_with(3, &[settings, sample::SETTINGS].concat())?;
+        let mut ensemble = Ensemble::start_with_deadlines(3, &[settings, sample::SETTINGS].concat())?;
         self.browser.log_in(ensemble.member("m1"), None)?;
         self.take("empty", |page| !page.needs_sample)?;
 

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
-use conclave_e2e::ensemble::{Ensemble, Member, serve_by};
+use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::{WAIT_TIMEOUT, admin, process};
 use rustix::process::Signal;
 use serde_json::Value;
+use test_kit::{MemberProcess, STEADY};
 
 use crate::command_line::say;
 use crate::wait::poll;
@@ -44,7 +46,8 @@ pub(super) struct Rolling {
 impl Rolling {
     /// Starts three members of the old version.
     pub(super) fn start(old: PathBuf, new: PathBuf) -> anyhow::Result<Rolling> {
-        let ensemble = Ensemble::start_by(&old, 3, &SETTINGS)?;
+        // Old versions do not know all the patient keys.
+        let ensemble = Ensemble::start_all(&old, tempfile::tempdir()?, 3, &[&STEADY[..], &SETTINGS].concat())?;
         let versions = ensemble.members().iter().map(|member| (member.name.clone(), Version::Old)).collect();
         let old_protocol = newest_peer_protocol(&ensemble.members()[0])?;
         let files = files(&ensemble)?;
@@ -121,11 +124,10 @@ impl Rolling {
         }
         self.stop_member(name)?;
         let config = &self.ensemble.member(name).config;
-        let log = self.ensemble.data().join("refused.log");
-        let refused = serve_by(&self.old, config, &log)?;
+        let refused = MemberProcess::serve_as_written(&mut Command::new(&self.old), config);
         // A version that knows of levels finds the new one in its own log.
         let is_refusal = |told: &String| told.contains("Upgrade that member") || told.contains("Start a newer version");
-        poll(&format!("the refusal of {name}"), || Ok(std::fs::read_to_string(&log)?), is_refusal)?;
+        poll(&format!("the refusal of {name}"), || Ok(refused.log()), is_refusal)?;
         drop(refused);
         say(&format!("the upgrade is finished, and {name} was refused with the old version"))?;
         self.start_member(name, Version::New)?;

@@ -11,12 +11,12 @@ const SHARE: usize = BUDGET / 8;
 const PUT: &str = "/etcdserverpb.KV/Put";
 
 async fn start_small(options: EtcdOptions) -> TestServer {
-    TestServer::start_with(options, node::Limits { client_memory_bytes: BUDGET, ..long_timeouts() }).await
+    TestServer::start_with(options, node::Limits { client_memory_bytes: BUDGET, ..patient_limits() }).await
 }
 
 /// No deadline ends a call within a test.
 fn unhurried() -> EtcdOptions {
-    EtcdOptions { receive_timeout: 10 * WAIT_TIMEOUT, unread_timeout: 10 * WAIT_TIMEOUT, ..EtcdOptions::default() }
+    EtcdOptions { unread_timeout: 10 * WAIT_TIMEOUT, ..patient_options() }
 }
 
 fn used(live: &TestServer) -> node::MemoryUse {
@@ -125,7 +125,7 @@ async fn answers_that_are_not_read_hold_one_share_and_a_keep_alive_passes_them()
 
 #[tokio::test]
 async fn clients_that_do_not_read_lose_their_answers_when_others_wait_for_memory() {
-    let options = EtcdOptions { unread_timeout: Duration::from_millis(100), ..EtcdOptions::default() };
+    let options = EtcdOptions { unread_timeout: Duration::from_millis(100), ..patient_options() };
     let live = start_small(options).await;
     within(live.kv().put(put("large", 30_000))).await.unwrap();
     let mut clients = Vec::new();
@@ -186,7 +186,7 @@ async fn streams_beyond_the_memory_are_refused_but_not_a_keep_alive_or_another_c
 #[tokio::test]
 async fn a_connection_that_leaks_streams_is_refused_and_shown_while_calls_go_on() {
     const WATCH: &str = "/etcdserverpb.Watch/Watch";
-    let limits = node::Limits { client_memory_bytes: 4 * BUDGET, ..long_timeouts() };
+    let limits = node::Limits { client_memory_bytes: 4 * BUDGET, ..patient_limits() };
     let live = TestServer::start_with(unhurried(), limits).await;
     let streams = || {
         let mut page = frontend::view::Page::new(Vec::new(), 10);
@@ -235,7 +235,7 @@ async fn watches_beyond_the_memory_are_refused_with_the_limit() {
 /// A stall before the first byte closes the connection too, so each case ends by its answer or by that.
 #[tokio::test]
 async fn silent_connections_and_half_sent_requests_end_at_their_deadline() {
-    let live = start_small(EtcdOptions { receive_timeout: Duration::from_millis(100), ..EtcdOptions::default() }).await;
+    let live = start_small(EtcdOptions { receive_timeout: Duration::from_millis(100), ..patient_options() }).await;
     let preface = [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(SETTINGS, 0, 0, &[])].concat();
     let opened = |path: &str| [preface.clone(), frame(HEADERS, END_HEADERS, 1, &block(path))].concat();
     let begun = |path: &str| [opened(path), frame(DATA, 0, 1, &framed(&put("k", 9000))[..100])].concat();
@@ -299,7 +299,7 @@ async fn a_reply_that_is_larger_than_its_estimate_comes_whole_and_is_applied_onc
 #[tokio::test]
 async fn connections_of_http_1_beyond_the_memory_are_refused_and_grpc_goes_on() {
     let live =
-        TestServer::start_with(unhurried(), node::Limits { client_memory_bytes: 1 << 20, ..long_timeouts() }).await;
+        TestServer::start_with(unhurried(), node::Limits { client_memory_bytes: 1 << 20, ..patient_limits() }).await;
     let mut sockets = Vec::new();
     let mut statuses = Vec::new();
     for _ in 0..33 {
@@ -318,7 +318,7 @@ async fn connections_of_http_1_beyond_the_memory_are_refused_and_grpc_goes_on() 
 
 #[tokio::test]
 async fn short_memory_closes_a_connection_whose_watch_is_not_read() {
-    let limits = node::Limits { memory_bytes: Some(1 << 20), ..long_timeouts() };
+    let limits = node::Limits { memory_bytes: Some(1 << 20), ..patient_limits() };
     let live = TestServer::start_with(unhurried(), limits).await;
     let revision = live.kv().put(put("large", 200_000)).await.unwrap().into_inner().header.unwrap().revision;
     // The connection takes the first event whole, so only further ones wait in the stream.

@@ -227,7 +227,7 @@ async fn a_gray_release_is_noticed_and_only_its_previewed_content_is_promoted() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clone_reads_its_source_writes_its_target_and_shows_no_unreadable_content() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS]).await;
+    let member = Member::alone(&[LOGINS]).await;
     let (admin, _) = create_users(&member).await;
     let as_admin = async |request: &str| ok(&member, &format!("{request}&accessToken={admin}"), &[]).await;
     as_admin("POST /v1/cs/configs?dataId=a&group=G&content=hidden").await;

@@ -33,7 +33,7 @@ impl Protocol for LateTable {
 }
 
 pub(crate) async fn start(keys: &[(&str, &str)]) -> Member {
-    let limits = node::Limits { request_bytes: REQUEST_BYTES, ..test_kit::long_timeouts() };
+    let limits = node::Limits { request_bytes: REQUEST_BYTES, ..test_kit::patient_limits() };
     let mut cluster = crate::member::cluster(1, keys).limits(limits);
     cluster.plans[0].set_protocol(Arc::new(LateTable));
     Member::new(cluster.start_one().await)

@@ -100,7 +100,7 @@ impl Move {
             old.ok(&format!("DELETE /v1/console/namespaces?namespaceId={id}")).await;
         }
         old.ok("POST /v1/console/namespaces?customNamespaceId=$NS&namespaceName=$NS&namespaceDesc=text").await;
-        let member = member::start(&[crate::auth::FAST_HASHES]).await;
+        let member = member::start(&[]).await;
         let pages = member.pages[0].private.clone().merge(member.pages[0].changing.clone());
         let admin = Arc::new(Admin(http::serve(pages).await));
         let password_file = NamedTempFile::new().unwrap();

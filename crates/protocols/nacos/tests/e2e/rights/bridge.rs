@@ -10,7 +10,7 @@ use serde_json::json;
 use super::old;
 use super::server::{Server, http, token};
 use super::table::User;
-use crate::auth::{FAST_HASHES, LOGINS};
+use crate::auth::LOGINS;
 use crate::{HttpAnswer, Member, eventually};
 
 const QUERY: &str = r#"ConfigQueryRequest {"tenant":"dev","group":"G","dataId":"a"}"#;
@@ -22,7 +22,7 @@ fn users() -> Vec<User> {
 /// A member that has copied the [`users`] of this old server, and their connection to it.
 async fn bridged(router: Router) -> (Member, Server) {
     let address = old::serve(router).await;
-    let member = crate::moving::member::start(&[FAST_HASHES, LOGINS]).await;
+    let member = crate::moving::member::start(&[LOGINS]).await;
     let admin = old::serve(member.pages[0].changing.clone()).await;
     let servers = json!({"addresses": address, "username": "nacos", "password": "secret", "namespaces": []});
     let headers = [("content-type", "application/json")];

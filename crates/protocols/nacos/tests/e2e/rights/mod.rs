@@ -62,7 +62,7 @@ impl Target for Leader {
 /// A member that has loaded the accounts of a backup.
 async fn member_with(state: &State, keys: &[(&str, &str)]) -> Member {
     let protocol = FRONT_END.default_protocol();
-    let mut cluster = crate::member::cluster(1, &[keys, &[crate::auth::FAST_HASHES]].concat());
+    let mut cluster = crate::member::cluster(1, keys);
     cluster.plans[0].set_protocol(Arc::new(LiveImport::new(std::slice::from_ref(&protocol))));
     let member = Member::new(cluster.start_one().await);
     let leader = Leader(member.handle());

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::auth::{FAST_HASHES, LOGINS, create_users, status};
+use crate::auth::{LOGINS, create_users, status};
 use crate::{Client, Member};
 
 /// The service of the next push that has an instance.
@@ -18,7 +18,7 @@ async fn next_filled(client: &mut Client) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_subscriber_gets_no_list_while_its_user_lacks_the_right() {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.health_checks", "false")]).await;
     let (admin, app) = create_users(&member).await;
     let change =
         async |method: &str, path: &str| assert_eq!(status(&member, &admin, method, path).await, 200, "{path}");
@@ -45,7 +45,7 @@ async fn a_subscriber_gets_no_list_while_its_user_lacks_the_right() {
 
 /// `creation` is a path that lacks only the name of the new item.
 async fn check_pause_of_fuzzy_watch(module: &str, request: &str, creation: &str) {
-    let member = Member::alone(&[FAST_HASHES, LOGINS, ("nacos.health_checks", "false")]).await;
+    let member = Member::alone(&[LOGINS, ("nacos.health_checks", "false")]).await;
     let (admin, app) = create_users(&member).await;
     let change =
         async |method: &str, path: &str| assert_eq!(status(&member, &admin, method, path).await, 200, "{path}");

@@ -10,19 +10,11 @@ use conclave_e2e::nacos;
 use serde_json::{Value, json};
 use test_kit::wait_until;
 
-use crate::placement_commands::NO_TIMEOUT;
-
 /// The password of all users: `nacos` and `root`, and `viewer`, who may only read in both protocols.
 pub(super) const PASSWORD: &str = "Jobs-secret-1";
 
-/// No stall of the machine may end a request, a login or an idle connection.
-const PATIENT: [&str; 5] = [
-    NO_TIMEOUT,
-    "limits.first_byte_timeout=1h",
-    "nacos.receive_timeout=1h",
-    "etcd.token_ttl=1h",
-    "eureka.leader_timeout=1m",
-];
+/// No stall of the machine may end a login.
+const LONG_LOGINS: [&str; 1] = ["etcd.token_ttl=1h"];
 
 /// The fields end in this order.
 pub(super) struct Jobs {
@@ -48,8 +40,8 @@ impl Jobs {
         std::fs::write(folder.path().join("password"), PASSWORD).unwrap();
         let files = [("nacos.admin_password_file", "password"), ("audit.file", "audit")];
         let files = files.map(|(key, file)| format!("{key}={}", folder.path().join(file).display()));
-        let own = [&files[0], &files[1], "etcd.bcrypt_cost=4", "nacos.password_cost=4", "console.login_attempts=100"];
-        let ensemble = Ensemble::start_with(1, &[&own[..], &PATIENT, settings].concat()).unwrap();
+        let own = [&files[0], &files[1], "console.login_attempts=100"];
+        let ensemble = Ensemble::start_with(1, &[&own[..], &LONG_LOGINS, settings].concat()).unwrap();
         let nacos = nacos::http::Client::new(&ensemble.member("m1").nacos);
         let token = wait_until("a login to Nacos", || nacos.login(PASSWORD).map_err(|error| error.to_string()));
         let mut browser = Browser::start().unwrap();

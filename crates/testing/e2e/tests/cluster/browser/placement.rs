@@ -2,14 +2,14 @@
 
 use super::Visit;
 use super::every_page::findings_here;
-use crate::placement_commands::{Jobs, NO_TIMEOUT, SILENT};
+use crate::placement_commands::{Jobs, SILENT};
 
 const SPEC: &str = r#"{"shards":{"orders":6,"users":2},"stateful":true,"replicas":2,"zones":["a","b"],"delay":"0s"}"#;
 const GROUPS: &str = "data?protocol=placement&collection=groups";
 
 #[test]
 fn the_grid_shows_unplaced_replicas_and_moves_to_those_who_may_read_the_group() {
-    let visit = Visit::start(&[NO_TIMEOUT]);
+    let visit = Visit::start(&[]);
     let browser = &visit.browser;
     let jobs = Jobs::start(&visit.ensemble.member("m1").etcd, &["a1", "a2", "b1"]);
     jobs.ok("apply secret -", SPEC);

@@ -77,14 +77,14 @@ fn a_member_is_added_starts_with_the_file_of_the_page_and_is_removed() {
 
     let added = operator.order(&ensemble, &add, "m2");
     let file = between(added.split_once("id=\"configuration\"").unwrap().1, "<code>", "</code>");
-    let [config, log] = ["m2.toml", "m2.log"].map(|name| ensemble.data().join(name));
+    let config = ensemble.data().join("m2.toml");
     fs::write(&config, file).unwrap();
-    let mut new = serve(&config, &log).unwrap();
+    let mut new = serve(&config);
     ensemble.wait_for_list("m2 as a voter", |members| members[1]["standing"] == "voter").unwrap();
 
     assert!(operator.order(&ensemble, "order=remove&member=m2", "m2").contains("m2 was removed"));
     assert_eq!(members(&ensemble)["members"].as_array().unwrap().len(), 1);
-    new.ended().unwrap();
+    new.wait_for_exit("the end of the removed member");
     logged(&ensemble, &["console change", "operator", "member remove", "m2"]);
     ensemble.stop().unwrap();
 }

@@ -37,7 +37,7 @@ fn start_with_logins(folder: &Path, address: &str, further: &[&str]) -> Ensemble
         std::fs::write(folder.join(key), text).unwrap();
         format!("{key}={}", folder.join(key).display())
     };
-    let settings: [&str; 13] = [
+    let settings: [&str; 11] = [
         &file("zookeeper.digest_users", "app:zookeeper-password"),
         &file("kafka.sasl_users", "app:kafka-password"),
         &file("nacos.admin_password_file", "nacos-password"),
@@ -48,8 +48,6 @@ fn start_with_logins(folder: &Path, address: &str, further: &[&str]) -> Ensemble
         "zookeeper.required_schemes=digest",
         "eureka.user=app",
         "redis.user=app",
-        "etcd.bcrypt_cost=4",
-        "nacos.password_cost=4",
         "console.login_attempts=100",
     ];
     let ensemble = Ensemble::start_with(1, &[&settings[..], further].concat()).unwrap();

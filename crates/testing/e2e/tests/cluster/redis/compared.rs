@@ -55,7 +55,7 @@ struct Pair {
 impl Pair {
     fn start() -> Pair {
         // A write that times out during a stall closes the connection.
-        let ensemble = Ensemble::start_with(1, &["limits.request_timeout=600s"]).unwrap();
+        let ensemble = Ensemble::start(1).unwrap();
         let server = Server::start(&debian_server(), &[]).unwrap();
         let mut rules = BTreeMap::<_, Vec<_>>::new();
         let lines = include_str!("grammar.txt").lines().filter(|line| !line.starts_with('#'));

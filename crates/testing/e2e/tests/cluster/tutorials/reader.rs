@@ -7,12 +7,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use conclave_e2e::ensemble::STEADY;
 use conclave_e2e::java::QUICK_START;
 use conclave_e2e::process::{Process, pid};
 use conclave_e2e::{WAIT_TIMEOUT, binary, search_path};
 use rustix::process::{Signal, kill_process_group};
 use tempfile::TempDir;
+use test_kit::PATIENT;
 
 use super::page::{self, Fence};
 use crate::manual::root;
@@ -31,14 +31,14 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// A reader with `conclave`. Its `dev` also gets these settings, and a timing with which a busy machine changes no leader.
+    /// A reader with `conclave`. Its `dev` also gets these settings, and the patient ones.
     pub(super) fn new(settings: &[&str]) -> Reader {
         let folder = tempfile::tempdir().unwrap();
         for name in ["clone", "bin", "output"] {
             std::fs::create_dir(folder.path().join(name)).unwrap();
         }
         symlink(root().join("examples"), folder.path().join("clone/examples")).unwrap();
-        let settings = [&STEADY, settings].concat().join(" --set ");
+        let settings = [PATIENT, settings].concat().join(" --set ");
         let conclave = binary().canonicalize().unwrap();
         let script = format!(
             "if [ \"$1\" = dev ]; then set -- \"$@\" --set {settings}; fi\nexec '{}' \"$@\"",

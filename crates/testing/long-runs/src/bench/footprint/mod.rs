@@ -28,9 +28,8 @@ use crate::command_line::say;
 const GUARDS: &str =
     "--test-build --scale 50 --side conclave --step rewrite,restart,join down-large restart-large limit-etcd-large";
 
-/// Settings with which no stall of a busy machine changes the leader or ends a request.
-const PATIENT: [&str; 3] =
-    [conclave_e2e::ensemble::STEADY[0], conclave_e2e::ensemble::STEADY[1], "limits.request_timeout=1m"];
+/// Settings with which no stall of a busy machine changes the leader or ends a request. The timeouts that free memory stay as shipped.
+const PATIENT: [&str; 3] = [test_kit::STEADY[0], test_kit::STEADY[1], "limits.request_timeout=1m"];
 
 /// Measure peaks of resident memory
 #[derive(clap::Parser)]

@@ -58,7 +58,12 @@ impl Members {
     pub(super) fn start(side: Side, folder: TempDir, count: usize, is_test_build: bool) -> anyhow::Result<Members> {
         let (addresses, running) = match side {
             Side::Conclave | Side::ConclaveEtcd => {
-                let ensemble = Ensemble::start_in(folder, count, if is_test_build { &PATIENT } else { &[] })?;
+                let ensemble = Ensemble::start_all(
+                    &conclave_e2e::binary(),
+                    folder,
+                    count,
+                    if is_test_build { &PATIENT } else { &[] },
+                )?;
                 let addresses = ensemble.members().iter().map(|member| side.protocol().address(member)).collect();
                 (addresses, Running::Conclave(Box::new(ensemble)))
             }

@@ -15,6 +15,7 @@ use conclave_e2e::process::{CommandOutput, Process, run};
 use conclave_e2e::{binary, free_addresses};
 use rustix::process::Signal;
 use tempfile::TempDir;
+use test_kit::MemberProcess;
 
 /// Which nodes the cluster has beside broker 2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,7 +174,7 @@ impl Cluster {
     }
 
     /// The steps of the manual.
-    fn move_to_member(&mut self) -> anyhow::Result<Process> {
+    fn move_to_member(&mut self) -> anyhow::Result<MemberProcess> {
         let id = self.controller_id();
         let translated = self.conclave(&format!("config from-kafka node{id}.properties --users-file kafka.users"))?;
         ensure!(!translated.contains("its-own"), "the translation has a password:\n{translated}");
@@ -195,7 +196,7 @@ impl Cluster {
         ensure!(is_right, "the import says:\n{report}");
 
         self.conclave("snapshot restore --config m1.toml kafka.backup")?;
-        let member = serve(&self.file("m1.toml"), &self.file("m1.log"))?;
+        let member = serve(&self.file("m1.toml"));
         for broker in [1, 2] {
             self.configure(broker, true)?;
         }

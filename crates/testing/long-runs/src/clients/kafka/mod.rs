@@ -14,6 +14,7 @@ use conclave_e2e::kafka::{
     Brokers, Controllers, KafkaControllers, Setup, Tools, administer, ask, controller_addresses, wait_for_replicas,
 };
 use conclave_e2e::process::{Process, output_of};
+use test_kit::MemberProcess;
 
 use super::{go_client, told};
 
@@ -121,14 +122,14 @@ fn conclave(command: &[&str], files: &[&Path], arguments: &[&str], last: &Path) 
 }
 
 /// A member for each controller, from its translated file and this backup.
-fn restored(backup: &Path, kafka: &KafkaControllers) -> anyhow::Result<Vec<Process>> {
+fn restored(backup: &Path, kafka: &KafkaControllers) -> anyhow::Result<Vec<MemberProcess>> {
     let mut members = Vec::new();
     for (id, properties) in (1..).zip(kafka.properties()) {
         let translated = conclave(&["config", "from-kafka"], &[], &[], properties)?;
         let config = backup.with_file_name(format!("m{id}.toml"));
         std::fs::write(&config, translated.replace("\"/var/lib/conclave\"", &format!("\"m{id}\"")))?;
         conclave(&["snapshot", "restore"], &[backup], &["--config"], &config)?;
-        members.push(serve(&config, &config.with_extension("log"))?);
+        members.push(serve(&config));
     }
     Ok(members)
 }

@@ -14,7 +14,7 @@ use conclave_e2e::kafka::{
 use conclave_e2e::process::Process;
 use rustix::process::Signal;
 use tempfile::TempDir;
-use test_kit::Wait;
+use test_kit::{MemberProcess, Wait};
 
 use super::{conclave, jars_of_3_9, read_all};
 
@@ -219,7 +219,11 @@ impl Cluster {
     }
 
     /// The steps of the manual. Returns the members, and a broker that ran while they took over.
-    fn move_to_members(&mut self, tools: &mut Tools, client: &mut Process) -> anyhow::Result<(Vec<Process>, usize)> {
+    fn move_to_members(
+        &mut self,
+        tools: &mut Tools,
+        client: &mut Process,
+    ) -> anyhow::Result<(Vec<MemberProcess>, usize)> {
         let configs = NODES.map(|id| self.file(&format!("m{id}.toml")));
         for (id, config) in (1..).zip(&configs) {
             let translated =
@@ -253,7 +257,7 @@ impl Cluster {
         let mut members = Vec::new();
         for config in &configs {
             conclave(&["snapshot", "restore"], &[&backup], &["--config"], config)?;
-            members.push(serve(config, &config.with_extension("log"))?);
+            members.push(serve(config));
         }
         self.start_as(leader, Stage::Moved, client)?;
         Ok((members, followers[0]))

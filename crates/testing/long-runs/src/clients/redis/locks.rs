@@ -75,7 +75,7 @@ struct Competition {
 
 /// Fails if two programs hold a lock at once, a held lock is lost, or a program makes no progress.
 pub(super) fn run(command: &dyn Fn() -> Command) -> anyhow::Result<()> {
-    let mut ensemble = Ensemble::start(3)?;
+    let mut ensemble = Ensemble::start_with_deadlines(3, &[])?;
     let start = |addresses: &str, set| Program::start(command(), addresses, set, None).map(Holder::new);
     let members = ensemble.members();
     let mut holders =

@@ -117,7 +117,7 @@ impl Pair {
         let own = folder()?;
         let folder = folder()?;
         let real = RealServer::start(folder.path())?;
-        let ensemble = Ensemble::start_in(own, 1, &["etcd.bcrypt_cost=4", "limits.login_attempts=0"])?;
+        let ensemble = Ensemble::start_in(own, 1, &["limits.login_attempts=0"])?;
         let theirs = runtime.block_on(Side::connect(&real.address, quiet)).context("the real server")?;
         let ours = runtime.block_on(Side::connect(&ensemble.members()[0].etcd, quiet)).context("Conclave")?;
         Ok(Pair { runtime, theirs, ours, real, deaths: 0, _ensemble: ensemble, folder })
