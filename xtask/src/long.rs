@@ -218,7 +218,7 @@ fn built(root: &Path, program: &str) -> anyhow::Result<Command> {
 
 /// The same with a server that is built already, if one is given.
 pub(crate) fn with_server(root: &Path, program: &str, server: Option<PathBuf>) -> anyhow::Result<Command> {
-    [Tool::Protoc].iter().chain(tools_of(program)).try_for_each(|tool| tool.install(root))?;
+    tools_of(program).iter().try_for_each(|tool| tool.install(root))?;
     let usual = profile_of(program, server.is_some());
     let profile = std::env::var(PROFILE).unwrap_or_else(|_| usual.to_owned());
     if profile == "test" {

@@ -51,10 +51,6 @@ pub(crate) const REDIS: Packages = programs(
 
 pub(crate) const HAPROXY: Packages = programs("haproxy", &["haproxy=2.6.*"], &["usr/sbin/haproxy"]);
 
-/// The crate `etcd-client` needs it for its build. `.cargo/config.toml` names the launcher.
-pub(crate) const PROTOC: Packages =
-    programs("protoc", &["protobuf-compiler=3.21.*", "libprotobuf-dev=3.21.*"], &["usr/bin/protoc"]);
-
 pub(crate) const POSTGRESQL: Packages =
     programs("postgresql", &["postgresql-15", "postgresql-client-15", "libpq5"], &["usr/lib/postgresql/15/bin/psql"]);
 

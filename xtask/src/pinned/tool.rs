@@ -29,7 +29,6 @@ pub(crate) enum Tool {
     /// The newest of the older versions of Conclave.
     OldServer,
     Postgresql,
-    Protoc,
     /// The Python clients of etcd, ZooKeeper and Nacos.
     Python,
     Redis,
@@ -61,7 +60,6 @@ impl Tool {
             | Tool::Haproxy
             | Tool::Kerberos
             | Tool::Postgresql
-            | Tool::Protoc
             | Tool::Redis
             | Tool::Utilities => &["apt-get"],
         }
@@ -80,7 +78,6 @@ impl Tool {
             Tool::Kerberos => debian::KERBEROS.unpack(root).map(drop),
             Tool::OldServer => long::built_at(root, long::OLD_VERSIONS[0], "dev").map(drop),
             Tool::Postgresql => debian::POSTGRESQL.unpack(root).map(drop),
-            Tool::Protoc => debian::PROTOC.unpack(root).map(drop),
             Tool::Python => python_in(root, "python", PYTHON_CLIENTS).and_then(|_| nacos::python(root)).map(drop),
             Tool::Redis => debian::REDIS.unpack(root).map(drop),
             Tool::RocketMq => super::rocketmq_servers(root).map(drop),

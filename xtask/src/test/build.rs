@@ -14,9 +14,9 @@ use crate::screen::{complain, say};
 pub(crate) enum Build {
     /// The server of `cargo run`, the simulator, and all tests that need only Rust.
     Plain,
-    /// The same with the feature `s3`, and the tests with real clients. It needs `protoc`.
+    /// The same with the feature `s3`, and the tests with real clients.
     Full,
-    /// The program of the long runs. It needs `protoc`.
+    /// The program of the long runs.
     LongRuns,
     /// The benchmarks and examples of the crates.
     Benchmarks,
@@ -30,7 +30,7 @@ impl Build {
         match self {
             Build::Plain | Build::Benchmarks => {
                 "--workspace --features conclave-sim/program --exclude conclave-model --exclude conclave-long-runs \
-                 --exclude conclave-e2e --exclude conclave-backup-store"
+                 --exclude conclave-e2e --exclude conclave-backup-store --exclude conclave-protobuf"
             }
             Build::Full => {
                 "--workspace --features conclave-sim/program,conclave/s3 --exclude conclave-model --exclude conclave-long-runs"
@@ -51,10 +51,6 @@ impl Build {
     /// The arguments of `cargo build`.
     pub(super) fn arguments(self) -> Vec<&'static str> {
         self.packages().split(' ').chain(self.targets().split(' ')).collect()
-    }
-
-    pub(crate) fn needs_protoc(self) -> bool {
-        matches!(self, Build::Full | Build::LongRuns)
     }
 
     /// Builds, and prints the warnings. Tests run beside the builds that make no server, so those have a low priority.

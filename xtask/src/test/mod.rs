@@ -28,7 +28,6 @@ use std::time::Instant;
 use anyhow::{Context as _, ensure};
 
 use crate::machine;
-use crate::pinned::Tool;
 use crate::screen::say;
 pub(crate) use build::Build;
 use count::Count;
@@ -139,9 +138,8 @@ fn check_machine(suites: &[&Suite]) -> anyhow::Result<()> {
     for suite in suites {
         let mut programs: BTreeSet<&str> = suite.programs.iter().copied().collect();
         programs.extend(suite.tools.iter().flat_map(|tool| tool.programs()));
-        for build in suite.builds {
+        if !suite.builds.is_empty() {
             programs.extend(["cc", "clippy-driver"]);
-            programs.extend(Tool::Protoc.programs().iter().filter(|_| build.needs_protoc()));
         }
         for program in programs.into_iter().filter(|program| !machine::has_program(program)) {
             users.entry(program).or_default().push(suite.name);

@@ -98,7 +98,7 @@ pub(super) async fn prepare(root: &Path, suites: &[&'static Suite]) -> anyhow::R
 
 impl<'a> Runner<'a> {
     fn new(root: &'a Path, suites: &[&Suite], turns: Turns) -> anyhow::Result<Runner<'a>> {
-        let tools = suites.iter().flat_map(|suite| suite.tools).chain([&Tool::Protoc]);
+        let tools = suites.iter().flat_map(|suite| suite.tools);
         let builds = suites.iter().flat_map(|suite| suite.builds);
         Ok(Runner {
             root,
@@ -179,9 +179,6 @@ impl<'a> Runner<'a> {
         let build = if build == Build::Plain && self.builds.contains_key(&Build::Full) { Build::Full } else { build };
         let run = async || {
             let _cargo = self.cargo.lock().await;
-            if build.needs_protoc() {
-                self.installed(Tool::Protoc).await.map_err(|error| error.to_string())?;
-            }
             let begin = Instant::now();
             let run = async {
                 let built = build.run(self.root).await;

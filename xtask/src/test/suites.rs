@@ -100,6 +100,7 @@ pub(crate) static SUITES: &[Suite] = &[
         ]),
     ),
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
+    Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Full]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
     Suite::new(
         Ci,
@@ -407,6 +408,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     "crates/protocols/example-protocol/",
     "crates/testing/e2e/tests/",
     "crates/testing/long-runs/",
+    "crates/testing/protobuf/",
     "deny.toml",
     "docs/",
     "packaging/",

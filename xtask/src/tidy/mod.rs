@@ -88,8 +88,8 @@ fn exists_with_prefix(root: &Path, prefix: &str) -> bool {
     entries.any(|entry| entry.file_name().to_string_lossy().starts_with(start))
 }
 
-/// Folders that hold nothing of ours.
-const SKIPPED: [&str; 4] = ["target", ".git", ".venv", "conclave-data"];
+/// Folders that hold nothing that we write by hand.
+const SKIPPED: [&str; 5] = ["generated", "target", ".git", ".venv", "conclave-data"];
 
 /// The kinds of file that are checked.
 const CHECKED: [&str; 5] = ["rs", "toml", "md", "py", "proto"];

@@ -1,4 +1,4 @@
-//! A client of etcd on tonic's transport. The crate `etcd-client` needs `protoc`, so only `conclave-e2e` uses that one.
+//! A client of etcd on tonic's transport. The crate `etcd-client` is slow to build, so only `conclave-e2e` uses that one.
 
 use etcd::wire::etcdserverpb::cluster_client::ClusterClient;
 use etcd::wire::etcdserverpb::kv_client::KvClient;

@@ -1,6 +1,7 @@
 //! The messages and services of etcd's public API, generated from `proto/`. Knows nothing of what they mean.
 //!
 //! Names and numbers follow the public API, hence the lints switched off for what is generated.
+//! After a change of `proto/`, run `CONCLAVE_WRITE_CODE=1 cargo test -p conclave-protobuf`.
 
 pub(crate) mod codec;
 pub(crate) mod identity;
@@ -8,39 +9,39 @@ pub(crate) mod identity;
 /// Package `mvccpb`: keys with their versions, and events.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod mvccpb {
-    tonic::include_proto!("mvccpb");
+    include!("generated/mvccpb.rs");
 }
 
 /// Package `authpb`: users, roles and permissions.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod authpb {
-    tonic::include_proto!("authpb");
+    include!("generated/authpb.rs");
 }
 
 /// Package `etcdserverpb`: KV, Watch, Lease, Cluster, Maintenance and Auth. The events of a watch response are encoded
 /// [`mvccpb::Event`]s.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod etcdserverpb {
-    tonic::include_proto!("etcdserverpb");
+    include!("generated/etcdserverpb.rs");
 }
 
 /// Package `v3lockpb`: the Lock service.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod v3lockpb {
-    tonic::include_proto!("v3lockpb");
+    include!("generated/v3lockpb.rs");
 }
 
 /// Package `v3electionpb`: the Election service.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod v3electionpb {
-    tonic::include_proto!("v3electionpb");
+    include!("generated/v3electionpb.rs");
 }
 
 /// Package `grpc.health.v1`: gRPC's own health service.
 #[allow(missing_docs, unreachable_pub, clippy::all, reason = "generated code")]
 pub mod health {
-    tonic::include_proto!("grpc.health.v1");
+    include!("generated/grpc.health.v1.rs");
 }
 
 /// The descriptions of all messages and services above, as an encoded `FileDescriptorSet`.
-pub const DESCRIPTIONS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptions.bin"));
+pub const DESCRIPTIONS: &[u8] = include_bytes!("generated/descriptions.bin");
