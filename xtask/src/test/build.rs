@@ -42,7 +42,9 @@ impl Build {
 
     fn targets(self) -> &'static str {
         match self {
-            Build::Plain | Build::Full | Build::Model => "--tests",
+            Build::Plain | Build::Model => "--tests",
+            // The pattern adds the programs that `cargo test` leaves out.
+            Build::Full => "--tests --test *",
             Build::LongRuns => "--bins",
             Build::Benchmarks => "--bench * --example *",
         }
@@ -140,7 +142,7 @@ fn message(root: &Path, line: &str) -> Option<Message> {
         return Some(Message::Diagnostic(text.to_owned()));
     }
     // Benchmarks are only built.
-    if message["profile"]["test"] != true || message["target"]["test"] != true {
+    if message["profile"]["test"] != true || message["target"]["kind"][0] == "bench" {
         return None;
     }
     let source = Path::new(message["target"]["src_path"].as_str()?);
@@ -159,10 +161,10 @@ mod tests {
 
     #[test]
     fn programs_of_tests_are_told_from_others() {
-        let read = |has_tests: bool, is_test: bool| {
+        let read = |kind: &str, is_test: bool| {
             let line = format!(
                 r#"{{"reason":"compiler-artifact","manifest_path":"/r/crates/etcd/Cargo.toml",
-                    "target":{{"src_path":"/r/crates/etcd/tests/live.rs","test":{has_tests}}},"profile":{{"test":{is_test}}},
+                    "target":{{"src_path":"/r/crates/etcd/tests/live.rs","kind":["{kind}"]}},"profile":{{"test":{is_test}}},
                     "executable":"/r/target/debug/deps/live-1"}}"#
             );
             message(Path::new("/r"), &line)
@@ -172,9 +174,9 @@ mod tests {
             folder: "/r/crates/etcd".into(),
             path: "/r/target/debug/deps/live-1".into(),
         };
-        assert_eq!(read(true, true), Some(Message::Program(live)));
-        assert_eq!(read(true, false), None);
-        assert_eq!(read(false, true), None);
+        assert_eq!(read("test", true), Some(Message::Program(live)));
+        assert_eq!(read("test", false), None);
+        assert_eq!(read("bench", true), None);
         assert_eq!(message(Path::new("/r"), r#"{"reason":"build-finished","success":true}"#), None);
     }
 

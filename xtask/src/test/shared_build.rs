@@ -48,18 +48,18 @@ fn asynchronous_packages() -> Vec<String> {
     };
     let packages = metadata["packages"].as_array().unwrap().iter().filter(is_asynchronous);
     let names = packages.map(|package| package["name"].as_str().unwrap().to_owned());
-    // xtask must start before the server's dependencies are built. The test kit alone has no members.
-    names.filter(|name| name != "xtask" && name != "conclave-test-kit").collect()
+    // The test kit alone has no members.
+    names.filter(|name| name != "conclave-test-kit").collect()
 }
 
 #[test]
 fn all_builds_give_the_dependencies_of_the_server_the_same_features() {
-    let server = features(&[]);
+    let server = features(&["--package", "conclave"]);
     let packages = asynchronous_packages();
     assert!(server.len() > 200 && packages.len() > 20, "{server:?} {packages:?}");
     let alone = packages.iter().map(|package| vec!["--tests", "--package", package]);
     let mut differences = BTreeMap::new();
-    for arguments in [Build::Plain, Build::Full].map(Build::arguments).into_iter().chain(alone) {
+    for arguments in [Build::Plain, Build::Full].map(Build::arguments).into_iter().chain([vec![]]).chain(alone) {
         for (library, found) in features(&arguments) {
             let Some(usual) = server.get(&library).filter(|usual| **usual != found) else { continue };
             let (package, is_for_build) = library;
@@ -72,4 +72,10 @@ fn all_builds_give_the_dependencies_of_the_server_the_same_features() {
         }
     }
     assert!(differences.is_empty(), "add to crates/base/workspace-hack, or let the package use it: {differences:#?}");
+}
+
+#[test]
+fn cargo_test_has_the_packages_of_the_quick_tier() {
+    let packages = |arguments: &[&str]| features(arguments).into_keys().collect::<Vec<_>>();
+    assert_eq!(packages(&["--tests"]), packages(&Build::Plain.arguments()), "correct `default-members` in Cargo.toml");
 }

@@ -102,17 +102,7 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
     Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Full]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
-    Suite::new(
-        Ci,
-        "openssl",
-        Tests(&[
-            "crates/base/tls/tests/openssl/",
-            "crates/protocols/etcd/src/auth/jwt/tests/an_indented_file",
-            "crates/protocols/etcd/src/auth/jwt/tests/an_rsa_key",
-            "crates/protocols/etcd/src/auth/jwt/tests/every_family",
-        ]),
-    )
-    .tools(&[Utilities]),
+    Suite::new(Ci, "openssl", Tests(&["crates/base/tls/tests/openssl/"])).builds(&[Full]).tools(&[Utilities]),
     Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
         .builds(&[Full]),
     Suite::new(

@@ -273,8 +273,6 @@ fn blocks(text: &[u8]) -> impl Iterator<Item = Pem> {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use base64::engine::general_purpose::STANDARD;
     use proptest::prelude::*;
 
@@ -284,15 +282,14 @@ mod tests {
         Claims { user: "alice".to_owned(), revision: 7 }
     }
 
-    fn openssl(arguments: &[&str]) -> Vec<u8> {
-        let output = Command::new("openssl").args(arguments).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        output.stdout
+    /// A file that OpenSSL has written, by `generate.sh` beside it.
+    fn key_file(name: &str) -> Vec<u8> {
+        std::fs::read(format!("{}/tests/keys/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     }
 
     #[test]
     fn an_indented_file_is_read_as_well() {
-        let key = openssl(&["ecparam", "-name", "prime256v1", "-genkey"]);
+        let key = key_file("prime256v1.key");
         let indented: String =
             String::from_utf8(key.clone()).unwrap().lines().flat_map(|line| ["  ", line, "\r\n"]).collect();
         assert_eq!(private_block(indented.as_bytes()), private_block(&key));
@@ -321,22 +318,16 @@ mod tests {
         for method in ["HS256", "HS384", "HS512"] {
             check(method, None, b"a shared secret");
         }
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-        let pairs: [(&[&str], &[&str]); 5] = [
-            (&["genrsa", "2048"], &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]),
-            (&["ecparam", "-name", "prime256v1", "-genkey"], &["ES256"]),
-            (&["ecparam", "-name", "secp384r1", "-genkey"], &["ES384"]),
-            (&["ecparam", "-name", "secp521r1", "-genkey"], &["ES512"]),
-            (&["genpkey", "-algorithm", "ed25519"], &["EdDSA"]),
+        let pairs: [(&str, &[&str]); 5] = [
+            ("rsa", &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]),
+            ("prime256v1", &["ES256"]),
+            ("secp384r1", &["ES384"]),
+            ("secp521r1", &["ES512"]),
+            ("ed25519", &["EdDSA"]),
         ];
-        for (generate, methods) in pairs {
-            let private = openssl(generate);
-            std::fs::write(at("private"), &private).unwrap();
-            let public = openssl(&["pkey", "-in", &at("private"), "-pubout"]);
-            let repacked = openssl(&["pkcs8", "-topk8", "-nocrypt", "-in", &at("private")]);
-            let subject = ["req", "-x509", "-subj", "/CN=tokens", "-key", &at("private")];
-            let certificate = openssl(&subject);
+        for (kind, methods) in pairs {
+            let [private, public, repacked, certificate] =
+                ["key", "pub", "pkcs8", "crt"].map(|form| key_file(&format!("{kind}.{form}")));
             for method in methods {
                 check(method, Some(&public), &private);
                 check(method, Some(&certificate), &private);
@@ -347,11 +338,8 @@ mod tests {
 
     #[test]
     fn an_rsa_key_is_read_in_each_form_that_etcd_reads() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-        let private = openssl(&["genrsa", "2048"]);
-        std::fs::write(at("private"), &private).unwrap();
-        let numbers = openssl(&["rsa", "-in", &at("private"), "-RSAPublicKey_out"]);
+        let private = key_file("rsa.key");
+        let numbers = key_file("rsa.pkcs1");
         check("RS256", Some(&numbers), &private);
         // A private key is no public one, and says so instead of being published.
         assert!(Jwt::new("RS256", Some(&private), None, 60).err().unwrap().contains("CERTIFICATE"));
