@@ -70,6 +70,13 @@ impl<P: Payload> Raft<P> {
         self.storage.log().end_of_evicted_term(fetch.first.index).is_some_and(|end| end.term == fetch.first.term)
     }
 
+    /// Whether a failure of this read shows damage of the log. That of a set-aside file never does: the file is known
+    /// to be damaged, and it is removed as soon as the log has its entries again, even while a read waits.
+    #[must_use]
+    pub fn must_be_readable(&self, fetch: &Fetch) -> bool {
+        self.is_current(fetch) && !matches!(fetch.reader, Reader::SetAside(_))
+    }
+
     /// The prefix of a read's result that matches the current log.
     #[must_use]
     pub fn verified(&self, fetch: &Fetch, entries: &Entries<P>) -> Entries<P> {

@@ -12,8 +12,7 @@ impl Member {
     /// Passes the result of a log read to its reader. An unreadable entry that is not yet applied is fatal.
     pub(super) fn fetched(&mut self, now: Now, fetch: Fetch, entries: Result<Entries<Batch>, String>) {
         if let Err(reason) = &entries
-            && self.consensus.raft().is_current(&fetch)
-            && !matches!(fetch.reader, Reader::SetAside(_))
+            && self.consensus.raft().must_be_readable(&fetch)
         {
             let description = format!("cannot read log entry {}: {reason}", fetch.first.index);
             if fetch.first.index > self.machine.applied() {

@@ -39,6 +39,14 @@ impl LogIndex {
         let reason = || read.map_or_else(|problem| problem.to_string(), |_| "no log file holds it".into());
         collector.finish().ok_or_else(reason)
     }
+
+    /// Whether the file with the first entry of `fetch` was removed on purpose. Then a retry only delays other reads.
+    fn is_removed(&self, fetch: &Fetch) -> bool {
+        match fetch.reader {
+            Reader::SetAside(_) => self.lock().set_aside.find(fetch.first).is_empty(),
+            _ => self.find(fetch.first.index).is_none(),
+        }
+    }
 }
 
 /// The log of a running member, for reading.
@@ -52,9 +60,7 @@ impl LogReader {
     pub(crate) fn read(&self, fetch: &Fetch) -> Result<Entries<Batch>, String> {
         let mut read = self.read_once(fetch);
         for _ in 0..RETRIES {
-            let is_purged =
-                !matches!(fetch.reader, Reader::SetAside(_)) && self.index.find(fetch.first.index).is_none();
-            if read.is_ok() || is_purged {
+            if read.is_ok() || self.index.is_removed(fetch) {
                 break;
             }
             std::thread::sleep(RETRY_AFTER);
@@ -73,6 +79,21 @@ impl LogReader {
     pub(in crate::shell) fn run(&self, fetches: &Receiver<Fetch>, shared: &Shared) {
         for fetch in fetches {
             shared.inbox.post(Event::Fetched { fetch, entries: self.read(&fetch) });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::{Fetch, Index, LogId, NodeId, Reader, Term};
+
+    use super::LogIndex;
+
+    #[test]
+    fn a_read_of_a_removed_file_is_not_repeated() {
+        for reader in [Reader::Apply, Reader::SetAside(NodeId(1))] {
+            let fetch = Fetch { reader, first: LogId::new(Term(1), Index(1)), last: Index(1), weight: 1 };
+            assert!(LogIndex::default().is_removed(&fetch), "{reader:?}");
         }
     }
 }

@@ -49,7 +49,8 @@ impl Hosts {
         let raft = process.member.raft();
         let is_current = raft.is_current(&fetch);
         let is_for_peer = matches!(fetch.reader, Reader::Peer(_));
-        if let Some(error) = entries.as_ref().err().filter(|_| is_current) {
+        let damage = entries.as_ref().err().filter(|_| raft.must_be_readable(&fetch));
+        if let Some(error) = damage {
             corruption::intact_disks_report_no_damage(id, host.corrupted.is_some(), std::slice::from_ref(error))?;
             process.read_failed = true;
         }
@@ -58,7 +59,7 @@ impl Hosts {
             Reader::Peer(_) => "reads of the log for peers",
             Reader::Driver | Reader::Repair(_) | Reader::SetAside(_) => "reads of the log for repairs",
         });
-        recorder.coverage().count_if(is_current && entries.is_err(), "reads of the log that met damage");
+        recorder.coverage().count_if(damage.is_some(), "reads of the log that met damage");
         recorder.coverage().count_if(!is_current, "reads of truncated or purged entries");
         recorder.coverage().count_if(is_for_peer && !raft.positions().leads, "reads of the log by a former leader");
         let wait = self.read_time(id, plan);

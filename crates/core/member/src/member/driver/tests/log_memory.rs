@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft::{Fetch, Index, NodeId, Recovered, Write};
+use raft::{Fetch, Index, NodeId, Reader, Recovered, Write};
 use state::{Damage, State};
 
 use super::membership::remove;
@@ -138,6 +138,22 @@ fn a_new_leader_holds_no_state_for_each_of_many_small_entries() {
     ensemble.pass(Duration::from_secs(1));
     let diary_lines = ensemble.diary_lines(ensemble.leader(), DiaryKind::Readiness);
     assert!(diary_lines.iter().any(|line| line.contains("applying log entries 1 to")), "{diary_lines:?}");
+}
+
+#[test]
+fn a_read_of_a_set_aside_file_that_fails_after_the_repair_is_no_damage() {
+    let mut ensemble = ensemble(Limits::default());
+    write(&mut ensemble);
+    let id = ensemble.follower();
+    for (reader, is_damage) in [(Reader::SetAside(id), false), (Reader::Repair(id), true)] {
+        let raft = ensemble.seat(id).member.raft();
+        let fetch = raft.fetch_after(reader, Index::ZERO, KEPT).expect("the log has the entry, on disk only");
+        // The simulator judges failed reads by this rule too.
+        assert_eq!(raft.must_be_readable(&fetch), is_damage);
+
+        ensemble.step(id, Event::Fetched { fetch, entries: Err("no log file holds it".into()) });
+        assert_eq!(ensemble.seat(id).member.status().scrub.found, u64::from(is_damage));
+    }
 }
 
 #[test]
