@@ -8,15 +8,4 @@ case " $* " in
 *" --crate-type lib "*) linter= ;;
 esac
 
-# Incremental compilation makes a first build a tenth slower. With one codegen unit, no function is compiled twice.
-for argument; do
-    shift
-    case $argument in
-    incremental=*) set -- "$@" codegen-units=1 ;;
-    *) set -- "$@" "$argument" ;;
-    esac
-done
-
-# With huge pages in its allocator, the compiler takes a tenth less time.
-export MALLOC_CONF=thp:always,metadata_thp:always
 exec ${linter:+"$linter"} "$@"
