@@ -30,19 +30,7 @@ jobs:
           # The test of upgrades builds older commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache: false
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update && apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
-      - run: rustup component add clippy rustfmt
+      - uses: ./.github/actions/installers
       - run: .ci/run
 
   macos:

@@ -10,10 +10,11 @@ permissions:
   contents: read
 
 jobs:
-  package:
-    # The two link steps run at once, and need a runner with 24 GiB of memory. Name its label here.
+  amd64:
+    # Link-time optimisation needs a runner with 24 GiB of memory. Name its label here, and for arm64.
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    # The gate first trains the program, unless the long runs have cached a training of this version.
+    timeout-minutes: 300
     container:
       # The trials install the packages in namespaces of their own.
       image: rust:1.95-bookworm
@@ -21,25 +22,51 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
+          fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/installers
+      - uses: actions/cache/restore@v4
         with:
-          init-shell: none
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: >-
-          apt-get update && apt-get install --yes --no-install-recommends build-essential debhelper default-jre-headless
-          gcc-aarch64-linux-gnu help2man libc6-dev-arm64-cross npm qemu-user skopeo systemd umoci
-      - run: rustup target add aarch64-unknown-linux-gnu
-      - run: cargo xtask package release
-      - run: cargo xtask package try
+          path: |
+            target/faults/*/original/*.json
+            target/tools/commits
+            target/tools/training
+          key: long-runs-
+      - run: apt-get install --yes --no-install-recommends build-essential debhelper help2man skopeo systemd umoci
+      - run: cargo xtask release
       - run: cargo xtask manual
       - uses: actions/upload-artifact@v4
         with:
-          name: release
+          name: release-amd64
           path: target/package/release
           if-no-files-found: error
       - uses: actions/upload-artifact@v4
         with:
           name: manual
           path: target/manual
+          if-no-files-found: error
+
+  arm64:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The files have the date of the program's last commit.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/installers
+      - run: >-
+          apt-get install --yes --no-install-recommends build-essential debhelper help2man skopeo systemd umoci
+          gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+      - run: rustup target add aarch64-unknown-linux-gnu
+      - run: cargo xtask package release --arch arm64
+      - run: cargo xtask package try
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-arm64
+          path: target/package/release
           if-no-files-found: error

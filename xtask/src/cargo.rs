@@ -13,6 +13,12 @@ pub(crate) const WITH_S3: [&str; 2] = ["--features", "s3"];
 /// The arguments with which a release build keeps the names of its functions.
 pub(crate) const WITH_SYMBOLS: [&str; 2] = ["--config", "profile.release.package.conclave.strip=false"];
 
+/// `.cargo/config.toml` sets this variable for the compiler. Redis has the same allocator, and must keep its defaults.
+pub(crate) const ALLOCATOR_OPTIONS: &str = "MALLOC_CONF";
+
+/// The option of `nice` for builds beside tests. Its default would equal the priority of a member's snapshots and hashes.
+pub(crate) const LOWEST_PRIORITY: &str = "-n19";
+
 /// Cargo, as a shell would start it.
 pub(crate) fn command() -> Command {
     without_package_variables(Command::new("cargo"))
@@ -21,7 +27,7 @@ pub(crate) fn command() -> Command {
 /// The same with only the processor time that tests beside it leave.
 pub(crate) fn with_low_priority() -> Command {
     let mut nice = Command::new("nice");
-    nice.arg("cargo");
+    nice.args([LOWEST_PRIORITY, "cargo"]);
     without_package_variables(nice)
 }
 

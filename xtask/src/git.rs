@@ -36,3 +36,27 @@ pub(crate) fn resolve(root: &Path, commit: &str) -> anyhow::Result<String> {
     };
     Ok(hash.with_context(hint)?.trim().to_owned())
 }
+
+/// The short hash of `HEAD`.
+pub(crate) fn head(root: &Path) -> anyhow::Result<String> {
+    Ok(output(root, &["rev-parse", "--short=8", "HEAD"])?.trim().to_owned())
+}
+
+/// The files of the working tree that differ from a commit, also new ones.
+pub(crate) fn changed_since(root: &Path, commit: &str) -> anyhow::Result<Vec<String>> {
+    let mut files = paths(root, &["diff", "--name-only", "--no-renames", "-z", commit, "--"])?;
+    files.extend(paths(root, &["ls-files", "-z", "--others", "--exclude-standard"])?);
+    Ok(files)
+}
+
+/// Fails if the working tree differs from a commit, except in the files that `may_differ` accepts.
+pub(crate) fn ensure_at(root: &Path, commit: &str, may_differ: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+    let mut changed = changed_since(root, commit)?;
+    changed.retain(|file| !may_differ(file));
+    ensure!(
+        changed.is_empty(),
+        "these files differ from {commit}. Commit them, and start again: {}",
+        changed.join(", ")
+    );
+    Ok(())
+}

@@ -1,6 +1,6 @@
 //! The long runs: what takes minutes or hours. Each builds what it needs and passes on its output.
 //!
-//! Measurements take the profile `release`, and all other runs the profile `quick`. `CONCLAVE_PROFILE` chooses another one. If
+//! All runs take the profile `release`. `CONCLAVE_PROFILE` chooses another one. If
 //! `CONCLAVE_BINARY` names a server, that one is tried, and only measurements optimise the program beside it.
 
 use std::ffi::OsString;
@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use crate::pinned::Tool;
 use crate::screen::say;
 use crate::test::{self, Build};
-use crate::{cargo, git, pinned};
+use crate::{cargo, fingerprint, old_server, pinned, seed};
 
 /// The package and the program of the long runs.
 pub(crate) const PACKAGE: &str = "conclave-long-runs";
@@ -43,7 +43,10 @@ pub(crate) fn kubernetes(root: &Path, without_chart: bool) -> anyhow::Result<Exi
 pub(crate) fn systems(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut runner = Command::new("python3");
     runner.args(["-m", "runner"]).args(arguments).env("PYTHONPATH", root.join("systems"));
-    runner.env("CONCLAVE_XTASK", std::env::current_exe()?).env("PATH", pinned::search_path(root)?);
+    runner
+        .env("CONCLAVE_XTASK", std::env::current_exe()?)
+        .env("PATH", pinned::search_path(root)?)
+        .env_remove(cargo::ALLOCATOR_OPTIONS);
     let has_any = |options: &[&str]| options.iter().any(|option| arguments.iter().any(|argument| argument == option));
     if has_any(&["-h", "--help", "--page"]) {
         return run(root, &mut runner);
@@ -52,7 +55,7 @@ pub(crate) fn systems(root: &Path, arguments: &[OsString]) -> anyhow::Result<Exi
     if let Some(server) = std::env::var_os("CONCLAVE_BINARY") {
         runner.env("CONCLAVE_BINARY", std::path::absolute(server)?);
     } else if !has_any(&["--original"]) {
-        let profile = std::env::var(PROFILE).unwrap_or_else(|_| "quick".to_owned());
+        let profile = std::env::var(PROFILE).unwrap_or_else(|_| "release".to_owned());
         build(root, &profile, &["--package", "conclave"])?;
         runner.env("CONCLAVE_BINARY", cargo::programs(root, &profile)?.join("conclave"));
     }
@@ -86,13 +89,10 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     run(root, run_it.env("CONCLAVE_LIBRDKAFKA", pinned::librdkafka(root)?).args(names))
 }
 
-/// The versions whose members are replaced without downtime, the newest first.
-pub(crate) const OLD_VERSIONS: [&str; 4] = ["d1fb5d7d", "d22321b", "82c7595", "00e08fa"];
-
 /// `cargo xtask upgrade`: members of each of these commits are replaced by those of this tree.
 pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     for commit in commits {
-        let old = built_at(root, commit, "dev")?;
+        let old = old_server::built(root, commit, "dev")?;
         must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).args(arguments).current_dir(root))?;
     }
     Ok(ExitCode::SUCCESS)
@@ -100,34 +100,11 @@ pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -
 
 /// `cargo xtask compare`: members beside the real servers, beside members of another commit, or beside both.
 pub(crate) fn compare(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    anyhow::ensure!(
-        commit.is_none() || std::env::var(PROFILE).ok().is_none_or(|profile| profile == "release"),
-        "--commit compares two release builds: unset {PROFILE}"
-    );
     let Some(commit) = commit else { return trial(root, "compare", arguments) };
     let needs_peers = arguments.iter().any(|argument| argument == "--original");
     let mut run_it = if needs_peers { with_peers(root, "compare")? } else { built(root, "compare")? };
-    run(root, run_it.env("CONCLAVE_OLD_BINARY", built_at(root, commit, "release")?).args(arguments))
-}
-
-/// Builds the server of a commit below `target/commits`, and returns its path.
-pub(crate) fn built_at(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
-    let hash = git::resolve(root, commit)?;
-    let tree = root.join("target/commits").join(&hash);
-    if !tree.join("Cargo.toml").exists() {
-        // Forced, because git still knows a tree that went away with `target`.
-        let mut checkout = Command::new("git");
-        must_succeed(
-            checkout.args(["worktree", "add", "--quiet", "--force", "--detach"]).arg(&tree).arg(hash).current_dir(root),
-        )?;
-    }
-    let mut build = cargo::with_low_priority();
-    build.args(["build", "--quiet", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
-    // It is built once, and nobody debugs it.
-    build.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-    build.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1").env("MALLOC_CONF", "thp:always,metadata_thp:always");
-    must_succeed(build.args(cargo::WITH_SYMBOLS).current_dir(&tree))?;
-    Ok(tree.join("target").join(cargo::folder_of(profile)).join("conclave"))
+    let profile = std::env::var(PROFILE).unwrap_or_else(|_| "release".to_owned());
+    run(root, run_it.env("CONCLAVE_OLD_BINARY", old_server::built(root, commit, &profile)?).args(arguments))
 }
 
 pub(crate) fn must_succeed(command: &mut Command) -> anyhow::Result<()> {
@@ -201,6 +178,7 @@ pub(crate) fn stories(root: &Path, length: u32, random: u32) -> anyhow::Result<E
     let mut test = cargo::command();
     test.args(["test", "--package", "conclave-sentinel", "--lib", "stories::no_"]);
     test.args(["--config", "profile.dev.package.conclave-sentinel.opt-level=2"]);
+    test.env("CONCLAVE_FUZZ_SEED", std::env::var_os("CONCLAVE_FUZZ_SEED").unwrap_or_else(seed::first));
     run(root, test.env("CONCLAVE_STORY_LENGTH", length.to_string()).env("CONCLAVE_FUZZ_ROUNDS", random.to_string()))
 }
 
@@ -241,25 +219,32 @@ pub(crate) fn with_server(root: &Path, program: &str, server: Option<PathBuf>) -
     let programs = cargo::programs(root, &profile)?;
     let mut command = Command::new(programs.join(PACKAGE));
     command.args(program.split(' ')).env("CONCLAVE_BINARY", server.unwrap_or_else(|| programs.join("conclave")));
-    command.env("PATH", pinned::search_path(root)?);
+    command.env("PATH", pinned::search_path(root)?).env_remove(cargo::ALLOCATOR_OPTIONS);
     Ok(command)
 }
 
 /// An unoptimised client would lower a measurement's rates, even those of a server that is built already.
 fn profile_of(program: &str, is_server_built: bool) -> &'static str {
     let measures = matches!(program.split(' ').next(), Some("bench" | "compare" | "failover" | "storm"));
-    match (measures, is_server_built) {
-        (true, _) => "release",
-        (false, true) => "dev",
-        (false, false) => "quick",
-    }
+    if is_server_built && !measures { "dev" } else { "release" }
 }
+
+/// The files that decide the outcomes of the originals in the fault lab: its scenarios, its clients and the pinned versions.
+const LAB: [&str; 5] = [
+    "crates/testing/long-runs/src/eureka_server.rs",
+    "crates/testing/long-runs/src/faults/",
+    "crates/testing/e2e/src/",
+    pinned::SCRIPTS,
+    "xtask/src/pinned/",
+];
 
 /// `cargo xtask faults`: the fault lab, with the server of this tree or of a commit.
 pub(crate) fn faults(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let mut run_it = with_brokers(root, "faults")?;
+    let lab = fingerprint::of_sources(root, |file| LAB.iter().any(|prefix| file.starts_with(prefix)))?;
+    run_it.env("CONCLAVE_LAB_FINGERPRINT", lab);
     if let Some(commit) = commit {
-        run_it.env("CONCLAVE_BINARY", built_at(root, commit, "dev")?);
+        run_it.env("CONCLAVE_BINARY", old_server::built(root, commit, "dev")?);
     }
     run_it.env("CONCLAVE_PYTHON", pinned::placement::python(root)?);
     run_it.env("CONCLAVE_ETCD", pinned::etcd(root)?).env("CONCLAVE_ZOOKEEPER", pinned::jars(root)?);
@@ -276,10 +261,13 @@ fn with_brokers(root: &Path, program: &str) -> anyhow::Result<Command> {
 /// built as a benchmark, so that it is optimised.
 pub(crate) fn soak(root: &Path, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
     let Some(name) = arguments.first().and_then(|name| name.to_str()).filter(|name| !name.starts_with('-')) else {
-        return run(root, with_brokers(root, "soak")?.args(arguments));
+        return run(root, with_brokers(root, "soak")?.args(seed::added("--seed", arguments)));
     };
     let package = soak_package(root, name)?;
-    let arguments = arguments[1..].iter().filter(|word| *word != "--");
+    let mut arguments: Vec<OsString> = arguments[1..].iter().filter(|word| *word != "--").cloned().collect();
+    if arguments.is_empty() {
+        arguments.push(seed::first());
+    }
     run(root, cargo::command().args(["bench", "--package", &package, "--bench", "soak", "--"]).args(arguments))
 }
 

@@ -6,6 +6,7 @@ mod bench;
 mod cargo;
 mod editor;
 mod example;
+mod fingerprint;
 mod git;
 mod guard;
 mod links;
@@ -14,11 +15,13 @@ mod long;
 mod machine;
 mod manual;
 mod mutants;
+mod old_server;
 mod package;
 mod pinned;
 mod portable;
 mod sanitize;
 mod screen;
+mod seed;
 mod test;
 mod tidy;
 
@@ -44,6 +47,10 @@ struct Arguments {
 enum Command {
     /// Run the quick tests, which need only Rust and a C compiler; options choose further suites
     Test(test::Options),
+    /// Build the packages for this machine, and test their program; a second run continues the first. Needs root
+    Release,
+    /// Run the long suites that have waited longest, and record their results
+    LongRuns(test::rotation::Options),
     /// Check the repository: dependencies between crates, file heads and sizes, words, libraries
     Tidy,
     /// Measure the downtime for writes when the leader is killed, hangs or shuts down
@@ -125,7 +132,7 @@ enum Command {
     /// Replace the members of a running ensemble one by one: from each supported version to this tree, and back
     Upgrade {
         /// The older versions
-        #[arg(default_values = long::OLD_VERSIONS)]
+        #[arg(default_values = old_server::SUPPORTED)]
         commits: Vec<String>,
         /// Arguments of the upgrade
         #[arg(last = true)]
@@ -204,8 +211,13 @@ fn main() -> ExitCode {
         Command::Bench { benchmark } => bench::run(&root(), &benchmark),
         Command::Failover => long::trial(&root(), "failover", &[]),
         Command::Compare { commit, arguments } => long::compare(&root(), commit.as_deref(), &arguments),
-        Command::Oracle { protocol, arguments } => long::trial(&root(), &format!("oracle {protocol}"), &arguments),
+        Command::Oracle { protocol, arguments } => {
+            long::trial(&root(), &format!("oracle {protocol}"), &seed::added("--seed", &arguments))
+        }
         Command::Replay { protocol, folder } => long::replay(&root(), &protocol, folder),
+        Command::Storm { protocol, arguments } if protocol == "kafka" => {
+            long::trial(&root(), "storm kafka", &seed::added("--seed", &arguments))
+        }
         Command::Storm { protocol, arguments } => long::trial(&root(), &format!("storm {protocol}"), &arguments),
         Command::Clients { arguments } => long::clients(&root(), &arguments),
         Command::Screenshots { arguments } => long::trial(&root(), "screenshots", &arguments),
@@ -229,12 +241,14 @@ fn main() -> ExitCode {
         Command::Portable => portable::run(&root()),
         Command::Stories { length, random } => long::stories(&root(), length, random),
         Command::Sanitize => sanitize::run(&root()),
-        Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &arguments),
+        Command::Sim { arguments } => long::simulation(&root(), "conclave-sim", &seed::added("--from", &arguments)),
         Command::Recovery { choice } => {
             long::simulation(&root(), "conclave-sim", &[vec!["--recovery".into()], choice].concat())
         }
         Command::Model { arguments } => long::simulation(&root(), "conclave-model", &arguments),
         Command::Mutants(wishes) => guard::run(arguments.guarded_by, || mutants::run(root(), wishes)),
+        Command::Release => guard::run(arguments.guarded_by, || test::gate::run(root())),
+        Command::LongRuns(options) => guard::run(arguments.guarded_by, || test::rotation::run(root(), options)),
         Command::Test(options) => guard::run(arguments.guarded_by, || test::run(root(), options)),
     };
     outcome.unwrap_or_else(|error| {

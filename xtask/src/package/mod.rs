@@ -1,5 +1,5 @@
 //! `cargo xtask package NAME`: the files that users install, made from the static program and the files of `packaging/`. The archives
-//! have the date of the commit and no owner of this machine, so the same program gives the same archives.
+//! have the date of the program's last commit and no owner of this machine, so the same program gives the same archives.
 
 mod debian;
 mod image;
@@ -25,15 +25,22 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The folder for all steps, from the repository's root.
 const WORK: &str = "target/package";
 /// The folder with the finished files.
-const RELEASE: &str = "target/package/release";
+pub(crate) const RELEASE: &str = "target/package/release";
+/// The program in the packages for this machine.
+pub(crate) const PROGRAM: &str = "target/package/conclave";
 const CHART: &str = concat!("conclave-", env!("CARGO_PKG_VERSION"), ".tgz");
 const CHECKSUMS: &str = "SHA256SUMS";
+
+/// The files from which the program is built, as git's pathspecs. The program contains its date, so another date means another build.
+const SOURCES: [&str; 6] = ["Cargo.toml", "Cargo.lock", "crates", ":!crates/testing", ":!*/tests/*", ":!*.md"];
 
 /// The ways to install the program.
 #[derive(Subcommand)]
 pub(crate) enum Package {
-    /// Build all files of a release for amd64 and arm64, with the Helm chart and checksums, in `target/package/release`
-    Release(Optimisation),
+    /// Build all files of a release for one architecture, with the Helm chart and checksums, in `target/package/release`
+    Release(Choice),
+    /// Train an instrumented program, and keep its counts for the next packages
+    Train,
     /// Build an archive with a static program for every Linux; with musl if Rust has that target for this machine, else with glibc
     Static(Choice),
     /// Build a Debian package with the static program
@@ -55,13 +62,7 @@ pub(crate) struct Choice {
     /// The architecture; by default that of this machine
     #[arg(long = "arch", value_name = "ARCH", value_enum, default_value_t = Architecture::NATIVE)]
     architecture: Architecture,
-    #[command(flatten)]
-    optimisation: Optimisation,
-}
-
-#[derive(Args, Clone, Copy)]
-pub(crate) struct Optimisation {
-    /// Build once instead of twice, without profile-guided optimisation; the program is slower
+    /// Build without profile-guided optimisation; the program is slower
     #[arg(long)]
     without_training: bool,
 }
@@ -71,7 +72,8 @@ type Packer = fn(&Staging, &Program) -> anyhow::Result<()>;
 
 pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     match package {
-        Package::Release(optimisation) => release(&Staging::new(root)?, *optimisation)?,
+        Package::Release(choice) => release(&Staging::new(root)?, choice)?,
+        Package::Train => program::train(&Staging::new(root)?)?,
         Package::Static(choice) => one(&Staging::new(root)?, choice, archive)?,
         Package::Deb(choice) => one(&Staging::new(root)?, choice, debian::pack)?,
         Package::Image(choice) => one(&Staging::new(root)?, choice, image::pack)?,
@@ -81,21 +83,18 @@ pub(crate) fn run(root: &Path, package: &Package) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn release(staging: &Staging, optimisation: Optimisation) -> anyhow::Result<()> {
-    let programs = program::build(staging, &Architecture::ALL, optimisation)?;
+fn release(staging: &Staging, choice: &Choice) -> anyhow::Result<()> {
+    let program = program::build(staging, choice)?;
     empty_folder(&staging.root.join(RELEASE))?;
-    for program in &programs {
-        for pack in [archive, debian::pack, image::pack] {
-            pack(staging, program)?;
-        }
+    for pack in [archive, debian::pack, image::pack] {
+        pack(staging, &program)?;
     }
     chart(staging)?;
     finish(&staging.root.join(RELEASE))
 }
 
 fn one(staging: &Staging, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
-    let programs = program::build(staging, &[choice.architecture], choice.optimisation)?;
-    programs.iter().try_for_each(|program| pack(staging, program))?;
+    pack(staging, &program::build(staging, choice)?)?;
     finish(&staging.root.join(RELEASE))
 }
 
@@ -111,7 +110,9 @@ impl<'a> Staging<'a> {
         let unix_seconds = match std::env::var("SOURCE_DATE_EPOCH") {
             Ok(text) => text.parse().with_context(|| format!("SOURCE_DATE_EPOCH={text} is no number of seconds"))?,
             Err(_) if root.join(".git").exists() => {
-                output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?.trim().parse()?
+                output(Command::new("git").args(["log", "-1", "--format=%at", "--"]).args(SOURCES).current_dir(root))?
+                    .trim()
+                    .parse()?
             }
             Err(_) => SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs(),
         };
@@ -235,6 +236,23 @@ fn output(command: &mut Command) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::{CHART, CHECKSUMS, Command, RELEASE, Staging, chart, checksums, fs, output, read};
+
+    #[test]
+    fn a_commit_of_pages_or_tests_keeps_the_date_of_the_program() {
+        let root = tempfile::tempdir().unwrap();
+        let commit = |file: &str, seconds: u64| {
+            let script = "git init && mkdir -p $(dirname $0) && touch $0 && git add $0 && git -c user.name=a -c user.email=a commit -m a";
+            let date = format!("@{seconds} +0000");
+            output(Command::new("sh").args(["-c", script, file]).env("GIT_AUTHOR_DATE", date).current_dir(&root))
+                .unwrap();
+            Staging::new(root.path()).unwrap().unix_seconds
+        };
+        assert_eq!(commit("crates/a/src/lib.rs", 1), 1);
+        for file in ["docs/a.md", "crates/a/README.md", "crates/a/tests/a.rs", "crates/testing/a/src/lib.rs"] {
+            assert_eq!(commit(file, 2), 1, "{file}");
+        }
+        assert_eq!(commit("Cargo.lock", 3), 3);
+    }
 
     #[test]
     fn the_chart_has_no_date_owner_or_mode_of_the_checkout() {

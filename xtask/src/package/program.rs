@@ -4,13 +4,13 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fmt, fs, thread};
+use std::{env, fmt, fs};
 
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum;
 
-use super::{Optimisation, Staging, WORK, licences, output, training};
-use crate::cargo::{WITH_S3, WITH_SYMBOLS};
+use super::{Choice, Staging, WORK, licences, output, training};
+use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
 use crate::machine::require_packages;
 use crate::screen::say;
@@ -129,15 +129,26 @@ impl Toolchain {
     }
 
     /// Builds the program, and returns its path. Only a program for this machine is trained: an emulator would distort the loads.
-    fn optimise(&self, staging: &Staging, optimisation: Optimisation) -> anyhow::Result<PathBuf> {
+    fn optimise(&self, staging: &Staging, choice: &Choice) -> anyhow::Result<PathBuf> {
         let name = self.architecture.to_string();
-        if optimisation.without_training || self.architecture != Architecture::NATIVE {
+        if choice.without_training || self.architecture != Architecture::NATIVE {
             say(&format!("  {name}: building without profile-guided optimisation"));
             return self.compile(staging, &name, &[]);
         }
+        let counts = training::counts_file(staging.root, self)?;
+        if counts.exists() {
+            say("  using the counts of an earlier training; `cargo xtask package train` renews them");
+        } else {
+            self.train(staging)?;
+        }
+        self.compile(staging, &name, &[&format!("-Cprofile-use={}", counts.display())])
+    }
+
+    fn train(&self, staging: &Staging) -> anyhow::Result<()> {
+        let counts = training::counts_file(staging.root, self)?;
         let merger = training::merger(staging.root, self.rustc())?;
         let instrumented = self.compile(staging, "instrumented", &training::INSTRUMENTED)?;
-        self.compile(staging, &name, &[&training::train(staging.root, &merger, &instrumented)?])
+        training::train(staging.root, &merger, &instrumented, &counts)
     }
 
     /// Builds the program with these further flags in a folder of this name, and returns its path.
@@ -153,19 +164,18 @@ impl Toolchain {
         flags.extend(further_flags.iter().map(|&flag| flag.to_owned()));
         let mut build = cargo();
         build
-            .args(["build", "--release", "--locked", "--package", "conclave", "--target", target])
-            .args(WITH_S3)
-            .args(WITH_SYMBOLS);
+            .args(["build", "--profile", "dist", "--locked", "--package", "conclave", "--target", target])
+            .args(WITH_S3);
         build.args(["--config", &format!("target.{target}.rustflags = {}", serde_json::to_string(&flags)?)]);
         if *architecture != Architecture::NATIVE {
             build.args(["--config", &format!("target.{target}.linker = '{}'", architecture.tool("gcc"))]);
         }
-        // Other release builds have no line numbers, and Cargo locks its folder. So each build has a folder of its own.
+        // Cargo locks its folder, and the tests are built meanwhile.
         let folder = staging.root.join(WORK).join("build").join(folder);
-        build.env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only").arg("--target-dir").arg(&folder);
+        build.arg("--target-dir").arg(&folder);
         build.env("RUSTC", &self.rustc).env("SOURCE_DATE_EPOCH", staging.unix_seconds.to_string());
         must_succeed(build.current_dir(staging.root))?;
-        Ok(folder.join(target).join("release/conclave"))
+        Ok(folder.join(target).join("dist/conclave"))
     }
 }
 
@@ -176,23 +186,15 @@ pub(super) struct Program {
     pub(super) folder: PathBuf,
 }
 
-/// Builds the programs at the same time, because the last step of a build uses one core.
-pub(super) fn build(
-    staging: &Staging,
-    architectures: &[Architecture],
-    optimisation: Optimisation,
-) -> anyhow::Result<Vec<Program>> {
-    let toolchains: Vec<_> = architectures.iter().copied().map(Toolchain::find).collect::<anyhow::Result<_>>()?;
-    thread::scope(|scope| {
-        let builds: Vec<_> =
-            toolchains.iter().map(|tools| scope.spawn(move || prepare(staging, tools, optimisation))).collect();
-        builds.into_iter().map(|build| build.join().expect("a build does not panic")).collect()
-    })
+/// Renews the counts with which the program for this machine is optimised.
+pub(super) fn train(staging: &Staging) -> anyhow::Result<()> {
+    Toolchain::find(Architecture::NATIVE)?.train(staging)
 }
 
-fn prepare(staging: &Staging, toolchain: &Toolchain, optimisation: Optimisation) -> anyhow::Result<Program> {
-    let architecture = toolchain.architecture;
-    let built = toolchain.optimise(staging, optimisation)?;
+pub(super) fn build(staging: &Staging, choice: &Choice) -> anyhow::Result<Program> {
+    let architecture = choice.architecture;
+    let toolchain = &Toolchain::find(architecture)?;
+    let built = toolchain.optimise(staging, choice)?;
     let headers = output(Command::new("readelf").args(["--program-headers", "--wide"]).arg(&built))?;
     check_headers(&headers, architecture)
         .with_context(|| format!("{}: unset RUSTFLAGS, which replaces the flags of this build", built.display()))?;

@@ -10,10 +10,11 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
+use super::program::Toolchain;
 use super::{empty_folder, output};
 use crate::long::{self, must_succeed};
-use crate::pinned;
 use crate::screen::say;
+use crate::{cargo, fingerprint, pinned};
 
 /// The flags of the instrumented build. The compiler adds its counters before link-time optimisation, so leaving that out only saves time.
 pub(super) const INSTRUMENTED: [&str; 4] =
@@ -33,54 +34,43 @@ fn llvm_version(rustc_version: &str) -> Option<&str> {
     Some(version.rsplit_once('.')?.0)
 }
 
-/// Trains an instrumented program, and returns the flag that gives the compiler its counts.
+/// The file with the counts for today's symbols, which follow from the compiler, the target and the manifests.
 ///
-/// No two trainings count the same, and new counts cause a new build. So the counts stay until the program changes.
-pub(super) fn train(root: &Path, merger: &Path, instrumented: &Path) -> anyhow::Result<String> {
-    let profile = instrumented.with_extension("profdata");
-    if !is_newer(&profile, instrumented) {
-        say("  training the program for profile-guided optimisation");
-        let counts = instrumented.with_extension("counts");
-        empty_folder(&counts)?;
-        let mut training = long::with_server(root, "train", Some(instrumented.to_owned()))?;
-        // With `%m`, all processes add their counts to one file.
-        must_succeed(training.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")).current_dir(root))?;
-        let unfinished = instrumented.with_extension("unfinished");
-        must_succeed(Command::new(merger).args(["merge", "--output"]).arg(&unfinished).arg(&counts))?;
-        fs::rename(unfinished, &profile)?;
-    }
-    Ok(format!("-Cprofile-use={}", profile.display()))
+/// An edit of the code keeps the counts. The compiler optimises a changed or new function as it would without a training.
+pub(super) fn counts_file(root: &Path, toolchain: &Toolchain) -> anyhow::Result<PathBuf> {
+    let compiler = output(toolchain.rustc().args(["--version", "--verbose"]))?;
+    let profiles = fingerprint::of_file(&root.join("Cargo.toml"))?;
+    let mut tree = cargo::command();
+    tree.args(["tree", "--locked", "--package", "conclave", "--edges", "no-dev", "--format", "{p} {f}"]);
+    let crates = output(tree.args(["--charset", "ascii", "--color", "never"]).args(cargo::WITH_S3).current_dir(root))?;
+    let crates = crates.replace(&*root.to_string_lossy(), "");
+
+    let symbols = fingerprint::of([&compiler, &toolchain.target, &profiles, &crates]);
+    Ok(pinned::folder(root).join("training").join(format!("{symbols}.profdata")))
 }
 
-/// False if one of the files is missing.
-fn is_newer(file: &Path, other: &Path) -> bool {
-    let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-    modified(file).zip(modified(other)).is_some_and(|(file, other)| file > other)
+/// Trains an instrumented program. Its counts replace all earlier ones.
+pub(super) fn train(root: &Path, merger: &Path, instrumented: &Path, counts: &Path) -> anyhow::Result<()> {
+    say("  training the program for profile-guided optimisation");
+    let raw = instrumented.with_extension("counts");
+    empty_folder(&raw)?;
+    let mut training = long::with_server(root, "train", Some(instrumented.to_owned()))?;
+    // With `%m`, all processes add their counts to one file.
+    must_succeed(training.env("LLVM_PROFILE_FILE", raw.join("%m.profraw")).current_dir(root))?;
+
+    empty_folder(counts.parent().expect("the counts lie in a folder"))?;
+    let unfinished = counts.with_extension("unfinished");
+    must_succeed(Command::new(merger).args(["merge", "--output"]).arg(&unfinished).arg(&raw))?;
+    Ok(fs::rename(unfinished, counts)?)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
-    use std::time::{Duration, UNIX_EPOCH};
-
-    use super::{is_newer, llvm_version};
+    use super::llvm_version;
 
     #[test]
     fn the_compiler_names_the_version_of_llvm() {
         assert_eq!(llvm_version("rustc 1.95.0\nrelease: 1.95.0\nLLVM version: 22.1.2\n"), Some("22.1"));
         assert_eq!(llvm_version("rustc 1.95.0\n"), None);
-    }
-
-    #[test]
-    fn counts_are_kept_until_the_program_changes() {
-        let folder = tempfile::tempdir().unwrap();
-        let [program, counts] = ["program", "counts"].map(|name| folder.path().join(name));
-        let write = |path, seconds| File::create(path)?.set_modified(UNIX_EPOCH + Duration::from_secs(seconds));
-        write(&program, 1).unwrap();
-        assert!(!is_newer(&counts, &program));
-        write(&counts, 2).unwrap();
-        assert!(is_newer(&counts, &program));
-        write(&program, 3).unwrap();
-        assert!(!is_newer(&counts, &program));
     }
 }

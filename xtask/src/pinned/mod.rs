@@ -156,7 +156,11 @@ pub(crate) fn search_path(root: &Path) -> anyhow::Result<OsString> {
 }
 
 /// Fills an empty folder by `install`, unless it has these `pins` already. An interrupted installation starts again.
-fn install_once(folder: &Path, pins: &str, install: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+pub(crate) fn install_once(
+    folder: &Path,
+    pins: &str,
+    install: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let _lock = locked(folder)?;
     let mark = folder.join("installed");
     if std::fs::read_to_string(&mark).is_ok_and(|installed| installed == pins) {
@@ -197,6 +201,7 @@ pub(crate) fn go_clients(root: &Path) -> anyhow::Result<PathBuf> {
 fn go(root: &Path, program: &GoProgram) -> anyhow::Result<PathBuf> {
     let GoProgram { name, module, version, source } = program;
     let output = folder(root).join("programs").join(name);
+    let _lock = locked(&output)?;
     say(&format!("  building {name} of {module} {version}"));
     let mut build = go_tool(root);
     build.args(["build", "-mod=mod", "-o"]).arg(&output).arg(source.map_or(*module, |_| "."));

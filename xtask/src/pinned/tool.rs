@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use super::{GO_UNOPTIMISED, SCRIPTS, debian, folder, go_tool, nacos, placement, python_in, tutorials};
-use crate::long::{self, must_succeed};
+use crate::long::must_succeed;
+use crate::old_server;
 
 /// The clients of ZooKeeper and etcd that most Python programs use. The code that etcd3 brings needs the protobuf of its time, and
 /// its locks need the tenacity of its time.
@@ -26,8 +27,8 @@ pub(crate) enum Tool {
     Helm,
     Kafka,
     Kerberos,
-    /// The newest of the older versions of Conclave.
-    OldServer,
+    /// Conclave's server of this commit.
+    OldServer(&'static str),
     Postgresql,
     /// The Python clients of etcd, ZooKeeper and Nacos.
     Python,
@@ -52,7 +53,7 @@ impl Tool {
             Tool::GoWorkers => &["go"],
             Tool::Helm | Tool::SeaweedFs => &["micromamba"],
             Tool::Kafka | Tool::RocketMq | Tool::TutorialService => &["javac", "mvn"],
-            Tool::OldServer => &["git"],
+            Tool::OldServer(_) => &["git", "tar"],
             Tool::Python | Tool::TutorialClients => &["python3"],
             Tool::ZooKeeper => &["apt-get", "javac"],
             Tool::Chromium
@@ -76,7 +77,7 @@ impl Tool {
             Tool::Helm => [3, 4].into_iter().try_for_each(|version| super::helm(root, version).map(drop)),
             Tool::Kafka => super::kafka(root).map(drop),
             Tool::Kerberos => debian::KERBEROS.unpack(root).map(drop),
-            Tool::OldServer => long::built_at(root, long::OLD_VERSIONS[0], "dev").map(drop),
+            Tool::OldServer(commit) => old_server::built(root, commit, "dev").map(drop),
             Tool::Postgresql => debian::POSTGRESQL.unpack(root).map(drop),
             Tool::Python => python_in(root, "python", PYTHON_CLIENTS).and_then(|_| nacos::python(root)).map(drop),
             Tool::Redis => debian::REDIS.unpack(root).map(drop),

@@ -22,6 +22,8 @@ pub(crate) enum Build {
     Benchmarks,
     /// The model check. It has a feature of `raft` that no other build needs.
     Model,
+    /// The generator of protobuf code. It would add features to the dependencies of the server.
+    Protobuf,
 }
 
 impl Build {
@@ -33,16 +35,18 @@ impl Build {
                  --exclude conclave-e2e --exclude conclave-backup-store --exclude conclave-protobuf"
             }
             Build::Full => {
-                "--workspace --features conclave-sim/program,conclave/s3 --exclude conclave-model --exclude conclave-long-runs"
+                "--workspace --features conclave-sim/program,conclave/s3 --exclude conclave-model --exclude conclave-long-runs \
+                 --exclude conclave-protobuf"
             }
             Build::LongRuns => "--package conclave-long-runs --all-features",
             Build::Model => "--package conclave-model",
+            Build::Protobuf => "--package conclave-protobuf",
         }
     }
 
     fn targets(self) -> &'static str {
         match self {
-            Build::Plain | Build::Model => "--tests",
+            Build::Plain | Build::Model | Build::Protobuf => "--tests",
             // The pattern adds the programs that `cargo test` leaves out.
             Build::Full => "--tests --test *",
             Build::LongRuns => "--bins",

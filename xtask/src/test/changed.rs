@@ -18,8 +18,7 @@ pub(super) fn choose(root: &Path, commit: Option<&str>) -> anyhow::Result<Vec<&'
     // Commits that only the other branch has are no changes of this one.
     let base = git::output(root, &["merge-base", "HEAD", &git::resolve(root, commit)?]);
     let base = base.with_context(|| format!("{commit} and HEAD have no common commit"))?;
-    let mut files = git::paths(root, &["diff", "--name-only", "--no-renames", "-z", base.trim(), "--"])?;
-    files.extend(git::paths(root, &["ls-files", "-z", "--others", "--exclude-standard"])?);
+    let files = git::changed_since(root, base.trim())?;
     say(&format!("Changed files since {commit}: {}", files.len()));
     let mut chosen = Vec::new();
     for suite in long_suites() {

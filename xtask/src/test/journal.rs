@@ -1,21 +1,21 @@
-//! The outcomes of suites, so that `--resume` can go on after an interruption.
+//! The suites that have passed, so that a later run can leave them out.
 //!
-//! Each state of the source has a folder of its own, named by a hash of all files. A line of its journal is the start or the end of a
-//! suite, and the last one counts.
+//! Each such suite has a file with the fingerprint of its inputs. Those are all source files, except in the gate of a release.
+//! There they are the packaged program, the pages that the suite follows, and the source files that are no pages.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::io::Write as _;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
 
 use super::count::Count;
-use crate::git;
+use super::record;
+use super::suite::{Suite, Tier};
+use crate::{fingerprint, package};
 
-const FOLDER: &str = "target/test-journals";
+const FOLDER: &str = "target/passed-suites";
 
 /// The end of a suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,119 +24,126 @@ pub(super) struct Outcome {
     pub(super) took: Duration,
 }
 
-pub(super) struct Journal {
-    root: PathBuf,
-    /// The folder of the source at the start of this run.
-    pub(super) folder: PathBuf,
-    /// The suites of earlier runs on this source. `None`: the suite was interrupted.
-    earlier: BTreeMap<String, Option<Outcome>>,
+/// The entries of a run, by the names of their suites.
+pub(super) type Journal<'a> = BTreeMap<&'static str, Entry<'a>>;
+
+/// The place of one suite in the journal.
+pub(super) struct Entry<'a> {
+    root: &'a Path,
+    suite: &'a Suite,
+    /// The fingerprint of its inputs when the entry was opened.
+    inputs: String,
 }
 
-impl Journal {
-    /// Reads the journal of the present source. It fails outside a repository.
-    pub(super) fn open(root: &Path) -> anyhow::Result<Journal> {
-        let folder = folder_of_source(root)?;
-        let earlier = fs::read_to_string(folder.join("journal")).unwrap_or_default().lines().map(parse).collect();
-        Ok(Journal { root: root.to_owned(), folder, earlier })
+impl<'a> Entry<'a> {
+    /// Opens the entry before the suite's builds begin. It fails outside a repository.
+    pub(super) fn open(root: &'a Path, suite: &'a Suite) -> anyhow::Result<Entry<'a>> {
+        Ok(Entry { root, suite, inputs: inputs(root, suite)? })
     }
 
-    /// The outcome of a suite that has passed on this source.
-    pub(super) fn passed(&self, suite: &str) -> Option<Outcome> {
-        self.earlier.get(suite).copied()?.filter(|outcome| outcome.count.failed == 0)
+    /// The outcome of the suite's last run, if that has passed on the same inputs.
+    pub(super) fn passed(&self) -> Option<Outcome> {
+        let line = fs::read_to_string(self.file()).ok()?;
+        let (passed, seconds) = line.strip_suffix(&self.inputs)?.trim().split_once(' ')?;
+        let count = Count { passed: passed.parse().ok()?, failed: 0 };
+        Some(Outcome { count, took: Duration::from_secs(seconds.parse().ok()?) })
     }
 
-    pub(super) fn was_interrupted(&self, suite: &str) -> bool {
-        self.earlier.get(suite) == Some(&None)
+    /// Notes the end of a run. After an edit it does not count: the suite may have been built from either source.
+    pub(super) fn note(&self, Outcome { count, took }: Outcome) -> anyhow::Result<()> {
+        let counts = count.failed == 0 && inputs(self.root, self.suite).is_ok_and(|inputs| inputs == self.inputs);
+        let line = if counts { format!("{} {} {}", count.passed, took.as_secs(), self.inputs) } else { String::new() };
+        let written = fs::create_dir_all(self.root.join(FOLDER)).and_then(|()| fs::write(self.file(), line));
+        written.with_context(|| format!("cannot write to {FOLDER}"))
     }
 
-    pub(super) fn note_start(&self, suite: &str) -> anyhow::Result<()> {
-        self.append(suite)
-    }
-
-    /// After an edit, nothing is noted: the suite may have been built from either source.
-    pub(super) fn note_end(&self, suite: &str, Outcome { count, took }: Outcome) -> anyhow::Result<()> {
-        if folder_of_source(&self.root).ok().as_ref() != Some(&self.folder) {
-            return Ok(());
-        }
-        self.append(&format!("{suite} {} {} {}", count.passed, count.failed, took.as_secs()))
-    }
-
-    /// The line break comes first, because a crash can leave half a line.
-    fn append(&self, line: &str) -> anyhow::Result<()> {
-        let append = || {
-            fs::create_dir_all(&self.folder)?;
-            let mut file = File::options().create(true).append(true).open(self.folder.join("journal"))?;
-            file.write_all(format!("\n{line}").as_bytes())
-        };
-        append().with_context(|| format!("cannot write to {}", self.folder.display()))
+    fn file(&self) -> PathBuf {
+        self.root.join(FOLDER).join(self.suite.name)
     }
 }
 
-fn folder_of_source(root: &Path) -> anyhow::Result<PathBuf> {
-    let mut hasher = DefaultHasher::new();
-    for file in git::files(root)? {
-        fs::read(root.join(&file)).with_context(|| format!("cannot read {file}"))?.hash(&mut hasher);
-        file.hash(&mut hasher);
-    }
-    Ok(root.join(FOLDER).join(format!("{:016x}", hasher.finish())))
+/// Whether a file is only read by people, and by the tests of the manual.
+pub(super) fn is_page(file: &str) -> bool {
+    file.ends_with(".md") || file.starts_with("docs/") || file == record::FILE
 }
 
-fn parse(line: &str) -> (String, Option<Outcome>) {
-    let (suite, numbers) = line.split_once(' ').unwrap_or((line, ""));
-    let numbers: Vec<u64> = numbers.split(' ').map_while(|word| word.parse().ok()).collect();
-    let outcome = match numbers[..] {
-        [passed, failed, seconds] => {
-            Some(Outcome { count: Count { passed, failed }, took: Duration::from_secs(seconds) })
-        }
-        _ => None,
-    };
-    (suite.to_owned(), outcome)
+fn inputs(root: &Path, suite: &Suite) -> anyhow::Result<String> {
+    if suite.tier != Tier::Release {
+        return fingerprint::of_sources(root, |file| file != record::FILE);
+    }
+    let sources = fingerprint::of_sources(root, |file| !is_page(file) || suite.paths.contains(&file))?;
+    Ok(fingerprint::of([sources, fingerprint::of_file(&root.join(package::PROGRAM))?]))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tempfile::TempDir;
 
-    use super::{Count, Journal, Outcome, git};
+    use super::{Count, Duration, Entry, Outcome, fs, package, record};
+    use crate::test::suite::named;
 
     const PASSED: Outcome = Outcome { count: Count { passed: 7, failed: 0 }, took: Duration::from_secs(3) };
     const FAILED: Outcome = Outcome { count: Count { passed: 7, failed: 1 }, ..PASSED };
 
     fn repository() -> TempDir {
         let root = tempfile::tempdir().unwrap();
-        git::output(root.path(), &["init"]).unwrap();
-        std::fs::write(root.path().join(".gitignore"), "/target").unwrap();
+        crate::git::output(root.path(), &["init"]).unwrap();
+        write(&root, ".gitignore", "/target");
+        write(&root, package::PROGRAM, "first");
         root
+    }
+
+    fn write(root: &TempDir, file: &str, text: &str) {
+        let path = root.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    fn entry<'a>(root: &'a TempDir, suite: &str) -> Entry<'a> {
+        Entry::open(root.path(), named(suite).unwrap()).unwrap()
     }
 
     #[test]
     fn the_last_whole_line_of_a_suite_counts() {
         let root = repository();
-        let journal = Journal::open(root.path()).unwrap();
-        journal.append("half 7 0").unwrap();
-        journal.note_end("good", PASSED).unwrap();
-        journal.note_end("bad", FAILED).unwrap();
-        journal.note_end("cut", PASSED).unwrap();
-        journal.note_start("cut").unwrap();
-
-        let journal = Journal::open(root.path()).unwrap();
-        let suites = ["half", "good", "bad", "cut", "new"];
-        assert_eq!(suites.map(|suite| journal.passed(suite)), [None, Some(PASSED), None, None, None]);
-        assert_eq!(suites.map(|suite| journal.was_interrupted(suite)), [true, false, false, true, false]);
+        let entry = entry(&root, "unit");
+        assert_eq!(entry.passed(), None);
+        entry.note(PASSED).unwrap();
+        assert_eq!(entry.passed(), Some(PASSED));
+        entry.note(FAILED).unwrap();
+        assert_eq!(entry.passed(), None);
+        fs::write(entry.file(), "7 3").unwrap();
+        assert_eq!(entry.passed(), None);
     }
 
     #[test]
     fn an_outcome_counts_only_for_the_source_that_it_ran_on() {
         let root = repository();
-        let passed = || ["before", "during"].map(|suite| Journal::open(root.path()).unwrap().passed(suite));
-        let journal = Journal::open(root.path()).unwrap();
-        journal.note_end("before", PASSED).unwrap();
-        std::fs::write(root.path().join("new.rs"), "").unwrap();
-        journal.note_end("during", PASSED).unwrap();
+        let passed = || ["unit", "kit"].map(|suite| entry(&root, suite).passed());
+        entry(&root, "unit").note(PASSED).unwrap();
+        let running = entry(&root, "kit");
+        write(&root, "new.rs", "");
+        running.note(PASSED).unwrap();
         assert_eq!(passed(), [None, None]);
-        std::fs::remove_file(root.path().join("new.rs")).unwrap();
+        fs::remove_file(root.path().join("new.rs")).unwrap();
         assert_eq!(passed(), [Some(PASSED), None]);
+    }
+
+    #[test]
+    fn an_edit_repeats_only_the_suites_that_read_the_file() {
+        let root = repository();
+        let suites = ["tidy", "release-install", "release-soak"];
+        let repeated_after = |file: &str| {
+            for suite in suites {
+                entry(&root, suite).note(PASSED).unwrap();
+            }
+            write(&root, file, "edited");
+            suites.map(|suite| entry(&root, suite).passed().is_none())
+        };
+        assert_eq!(repeated_after(record::FILE), [false, false, false]);
+        assert_eq!(repeated_after("README.md"), [true, false, false]);
+        assert_eq!(repeated_after("docs/install.md"), [true, true, false]);
+        assert_eq!(repeated_after(package::PROGRAM), [false, true, true]);
+        assert_eq!(repeated_after("packaging/conclave.service"), [true, true, true]);
     }
 }

@@ -6,13 +6,18 @@
 //! | [`changed`] | the suites for a change |
 //! | [`build`] | Cargo's builds, with Clippy |
 //! | [`runner`] | installs, builds and runs suites side by side |
-//! | [`journal`] | outcomes for `--resume` |
+//! | [`journal`] | outcomes for `--resume` and the gate |
+//! | [`gate`] | `cargo xtask release` |
+//! | [`rotation`], [`record`] | `cargo xtask long-runs`, and its committed results |
 //! | [`step`], [`count`] | one command, and its numbers of tests |
 
 mod build;
 pub(crate) mod changed;
 mod count;
+pub(crate) mod gate;
 mod journal;
+mod record;
+pub(crate) mod rotation;
 mod runner;
 #[cfg(test)]
 mod shared_build;
@@ -25,13 +30,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
 use crate::machine;
 use crate::screen::say;
 pub(crate) use build::Build;
 use count::Count;
-use journal::{Journal, Outcome};
+use journal::{Entry, Journal, Outcome};
 use suite::{Suite, Tier};
 use suites::SUITES;
 
@@ -50,7 +55,7 @@ pub(crate) struct Options {
     /// Run the suites of `--ci`, and all that `--changed` can choose
     #[arg(long)]
     slow: bool,
-    /// Run every suite, also the fault lab, the soak and the benchmarks; takes many hours
+    /// Run every suite but those of `cargo xtask release`; takes many hours
     #[arg(long)]
     all: bool,
     /// Leave out the suites that have passed on the same source files
@@ -69,35 +74,51 @@ pub(crate) struct Options {
 
 /// Runs the chosen suites. A failed one does not keep the others from running.
 pub(crate) async fn run(root: PathBuf, options: Options) -> anyhow::Result<ExitCode> {
-    let begin = Instant::now();
     let mut chosen = choose(&root, &options)?;
-    let left_out: Vec<_> = chosen.extract_if(.., |suite| suite.needs_root && options.without_root).collect();
+    for suite in chosen.extract_if(.., |suite| suite.needs_root && options.without_root) {
+        say(&format!("  {:<24} {:<8} left out: it needs root", suite.name, suite.tier));
+    }
     if options.list {
         for suite in &chosen {
             let rights = if suite.needs_root { "needs root" } else { "" };
             say(format!("  {:<24} {:<8} {rights}", suite.name, suite.tier).trim_end());
         }
     }
-    // The quick tier also runs in a copy of the source without git.
-    let journal = match Journal::open(&root) {
-        Err(error) if options.resume => return Err(error),
-        journal => journal.ok(),
-    };
-    let earlier = |suite: &Suite| journal.as_ref().filter(|_| options.resume)?.passed(suite.name);
-    let open: Vec<&Suite> = chosen.iter().copied().filter(|suite| earlier(suite).is_none()).collect();
-    check_machine(&open)?;
-    if options.list {
-        return Ok(ExitCode::SUCCESS);
-    }
+    check_machine(&chosen)?;
+
     if options.no_run {
-        runner::prepare(&root, &open).await?;
+        runner::prepare(&root, &chosen).await?;
+    }
+    if options.list || options.no_run {
         return Ok(ExitCode::SUCCESS);
     }
-    let outcomes = runner::run(&root, &open, journal.as_ref(), options.resume).await?;
-    let sum = print_table(&chosen, &outcomes, earlier);
-    for suite in left_out {
-        say(&format!("  {:<24} {:<8} left out: it needs root", suite.name, suite.tier));
+
+    let mut journal = Journal::new();
+    // Only the gate knows that the packages are those of the source, so only its own runs of its suites count.
+    for suite in chosen.iter().filter(|suite| suite.tier != Tier::Release) {
+        match Entry::open(&root, suite) {
+            Ok(entry) => journal.extend([(suite.name, entry)]),
+            Err(error) if options.resume => return Err(error),
+            // The quick tier also runs in a copy of the source without git.
+            Err(_) => {}
+        }
     }
+    run_suites(&root, &chosen, &journal, options.resume).await
+}
+
+/// Runs suites, and prints their table. With `resumes`, those that have passed on the same inputs are left out.
+async fn run_suites(
+    root: &Path,
+    suites: &[&'static Suite],
+    journal: &Journal<'_>,
+    resumes: bool,
+) -> anyhow::Result<ExitCode> {
+    let begin = Instant::now();
+    let earlier = |suite: &Suite| journal.get(suite.name)?.passed();
+    let open: Vec<&Suite> = suites.iter().copied().filter(|suite| !resumes || earlier(suite).is_none()).collect();
+    let outcomes = runner::run(root, &open, journal).await?;
+
+    let sum = print_table(suites, &outcomes, earlier);
     say(&format!("\nThis run took {} s, with its builds. Suites run side by side.", begin.elapsed().as_secs()));
     say(&format!("{} passed, {} failed", sum.passed, sum.failed));
     Ok(if sum.failed > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
@@ -113,8 +134,7 @@ pub(crate) fn build(root: &Path, build: Build) -> anyhow::Result<()> {
 fn choose(root: &Path, options: &Options) -> anyhow::Result<Vec<&'static Suite>> {
     let mut names: BTreeSet<&str> = BTreeSet::new();
     for name in &options.suites {
-        let suite = SUITES.iter().find(|suite| suite.name == name);
-        names.insert(suite.with_context(|| format!("unknown suite {name}: see `cargo xtask test --all --list`"))?.name);
+        names.insert(suite::named(name)?.name);
     }
     if let Some(commit) = &options.changed {
         names.extend(changed::choose(root, commit.as_deref())?.iter().map(|suite| suite.name));
@@ -125,7 +145,9 @@ fn choose(root: &Path, options: &Options) -> anyhow::Result<Vec<&'static Suite>>
             Tier::Quick => !has_choice,
             Tier::Ci => options.ci || options.slow,
             Tier::Changed => options.slow,
-            Tier::Release => false,
+            Tier::Long => false,
+            // Only the gate builds their program.
+            Tier::Release => return names.contains(suite.name),
         };
         options.all || has_tier || names.contains(suite.name)
     };
@@ -198,7 +220,7 @@ fn print_table(
 mod tests {
     use clap::Parser;
 
-    use super::suite::Tier::{self, Changed, Ci, Quick, Release};
+    use super::suite::Tier::{self, Changed, Ci, Long, Quick};
     use super::{Options, SUITES, choose};
 
     #[derive(Parser)]
@@ -221,7 +243,7 @@ mod tests {
         assert_eq!(names("").unwrap(), of(&[Quick]));
         assert_eq!(names("--ci").unwrap(), of(&[Ci]));
         assert_eq!(names("--slow").unwrap(), of(&[Ci, Changed]));
-        assert_eq!(names("--all").unwrap(), of(&[Quick, Ci, Changed, Release]));
+        assert_eq!(names("--all").unwrap(), of(&[Quick, Ci, Changed, Long]));
         assert_eq!(names("kit tidy").unwrap(), ["tidy", "kit"]);
         assert!(names("kti").unwrap_err().to_string().starts_with("unknown suite kti"));
     }

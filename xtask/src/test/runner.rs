@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -17,11 +16,14 @@ use super::step::{self, Step};
 use super::suite::{Suite, Tier, Work, suite_of, test_path};
 use crate::pinned::{self, Tool};
 use crate::screen::{Turns, complain, in_turns, say};
-use crate::{cargo, long};
+use crate::{cargo, long, package, seed};
 
 /// The number of programs that run at a time, and of tests in each. Most tests wait for timers, so these exceed the cores.
 const SLOTS: usize = 3;
 const TEST_THREADS: &str = "4";
+
+/// Most suites of a release start several Java programs.
+const RELEASE_SLOTS: usize = 2;
 
 /// The program of the tests with real clients. Each of them starts several processes, so only one suite runs it at a time.
 const CLUSTER_TESTS: &str = "crates/testing/e2e/tests/cluster/main.rs";
@@ -46,20 +48,19 @@ struct Runner<'a> {
     slots: Semaphore,
 }
 
-/// Runs the suites, and returns their outcomes by name.
+/// Runs the suites, notes each end in its entry of the journal, and returns the outcomes by name.
 pub(super) async fn run(
     root: &Path,
     suites: &[&'static Suite],
-    journal: Option<&Journal>,
-    resumes: bool,
+    journal: &Journal<'_>,
 ) -> anyhow::Result<BTreeMap<&'static str, Outcome>> {
     in_turns(async |turns| {
         let runner = Runner::new(root, suites, turns)?;
         let run = async |suite: &&'static Suite| {
-            let options = journal.map_or_else(Vec::new, |journal| lab_options(suite, journal, resumes));
-            journal.map(|journal| journal.note_start(suite.name)).transpose()?;
-            let outcome = runner.outcome(suite, &options).await;
-            journal.map(|journal| journal.note_end(suite.name, outcome)).transpose()?;
+            let outcome = runner.outcome(suite).await;
+            if let Some(entry) = journal.get(suite.name) {
+                entry.note(outcome)?;
+            }
             anyhow::Ok((suite.name, outcome))
         };
         let together = try_join_all(suites.iter().filter(|suite| !suite.is_alone).map(&run));
@@ -70,18 +71,6 @@ pub(super) async fn run(
         Ok(outcomes)
     })
     .await
-}
-
-/// The fault lab takes hours, so it resumes too. Its outcomes lie beside the journal, where no other source writes any.
-fn lab_options(suite: &Suite, journal: &Journal, resumes: bool) -> Vec<OsString> {
-    if suite.work != Work::Command("faults") {
-        return Vec::new();
-    }
-    let mut options = vec!["--folder".into(), journal.folder.join("faults").into()];
-    if resumes && journal.was_interrupted(suite.name) {
-        options.push("--resume".into());
-    }
-    options
 }
 
 /// Installs and builds what the suites need.
@@ -109,14 +98,18 @@ impl<'a> Runner<'a> {
             builds: builds.map(|build| (*build, OnceCell::new())).collect(),
             cargo: Mutex::new(()),
             cluster_tests: Mutex::new(()),
-            slots: Semaphore::new(SLOTS),
+            slots: Semaphore::new(if suites.iter().any(|suite| suite.tier == Tier::Release) {
+                RELEASE_SLOTS
+            } else {
+                SLOTS
+            }),
         })
     }
 
-    /// Runs a suite. A command gets the further `options`. An error counts as one failed test.
-    async fn outcome(&self, suite: &Suite, options: &[OsString]) -> Outcome {
+    /// Runs a suite. An error counts as one failed test.
+    async fn outcome(&self, suite: &Suite) -> Outcome {
         let took = RefCell::new(Duration::ZERO);
-        let count = match self.work(suite, options, &took).await {
+        let count = match self.work(suite, &took).await {
             Ok(count) => count,
             Err(error) => {
                 self.turns.take(async { complain(&format!("\n{}: error: {error:#}", suite.name)) }).await;
@@ -126,7 +119,7 @@ impl<'a> Runner<'a> {
         Outcome { count, took: took.take() }
     }
 
-    async fn work(&self, suite: &Suite, options: &[OsString], took: &RefCell<Duration>) -> anyhow::Result<Count> {
+    async fn work(&self, suite: &Suite, took: &RefCell<Duration>) -> anyhow::Result<Count> {
         let built = self.prepare(suite).await?;
         let step = match suite.work {
             Work::Tests(_) => return self.tests(suite, &built, took).await,
@@ -139,17 +132,19 @@ impl<'a> Runner<'a> {
                 let arguments = ["--seeds", &seeds.to_string(), "--simulate", SIMULATED_SECONDS, "--jobs", "2"];
                 step::command(&self.binaries.join("conclave-sim"), &arguments)
             }
-            Work::Command(words) => self.command(suite, words).and(options),
+            Work::Command(words) => self.command(suite, words),
         };
         self.step(&format!("{}: {}", suite.name, step.shown()), step, self.root, took).await
     }
 
     fn command(&self, suite: &Suite, words: &str) -> Step {
         let command = step::command(&self.xtask, &words.split(' ').collect::<Vec<_>>());
-        match suite.tier {
-            Tier::Release => command,
-            _ => command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", self.binaries.join("conclave")),
-        }
+        let server = match suite.tier {
+            Tier::Long => return command,
+            Tier::Release => self.root.join(package::PROGRAM),
+            Tier::Quick | Tier::Ci | Tier::Changed => self.binaries.join("conclave"),
+        };
+        command.with(long::PROFILE, "test").with("CONCLAVE_BINARY", server).with(seed::VARIABLE, seed::fixed())
     }
 
     /// Waits for the tools and builds of a suite.

@@ -49,7 +49,7 @@ impl Step {
     /// The command takes only the processor time that tests beside it leave.
     pub(super) fn low_priority(mut self) -> Step {
         let program = std::mem::replace(&mut self.program, "nice".into());
-        self.arguments.insert(0, program.into());
+        self.arguments.splice(..0, [crate::cargo::LOWEST_PRIORITY.into(), program.into()]);
         self
     }
 
@@ -73,6 +73,7 @@ impl Step {
         for name in crate::cargo::package_variables() {
             command.env_remove(name);
         }
+        command.env_remove(crate::cargo::ALLOCATOR_OPTIONS);
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         command
     }

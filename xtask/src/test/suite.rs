@@ -6,6 +6,8 @@
 
 use std::fmt;
 
+use anyhow::Context as _;
+
 use super::Build;
 use super::suites::SUITES;
 use crate::pinned::Tool;
@@ -19,8 +21,10 @@ pub(crate) enum Tier {
     Ci,
     /// `--changed`, if a change touches one of the suite's paths.
     Changed,
-    /// `--all`, before a release.
+    /// `cargo xtask release`, on the program of the packages.
     Release,
+    /// `cargo xtask long-runs`, when the suite has waited longest.
+    Long,
 }
 
 impl fmt::Display for Tier {
@@ -34,7 +38,7 @@ impl fmt::Display for Tier {
 pub(crate) enum Work {
     /// The tests whose paths have these prefixes.
     Tests(&'static [&'static str]),
-    /// A command of `cargo xtask`. Below the tier `Release`, it uses the builds of the tests.
+    /// A command of `cargo xtask`. Below the tier `Long`, it uses the builds of the tests.
     Command(&'static str),
     /// This number of seeds in the simulator.
     Simulation(u32),
@@ -57,6 +61,7 @@ pub(crate) struct Suite {
     /// Programs that the machine must have, beside those that install the tools.
     pub(super) programs: &'static [&'static str],
     /// Prefixes of the files whose change chooses the suite. The files of its own tests do so too.
+    /// In the tier `Release`: the pages that the suite follows.
     pub(super) paths: &'static [&'static str],
     pub(super) needs_root: bool,
     /// It runs after the others, because it uses both cores or measures time.
@@ -69,7 +74,7 @@ impl Suite {
             Work::Tests(_) | Work::Simulation(_) => &[Build::Plain],
             _ => &[],
         };
-        let is_alone = matches!(tier, Tier::Release);
+        let is_alone = matches!(tier, Tier::Long);
         Suite { name, tier, work, builds, tools: &[], programs: &[], paths: &[], needs_root: false, is_alone }
     }
 
@@ -104,6 +109,12 @@ impl Suite {
             _ => &[],
         }
     }
+}
+
+/// The suite of this name.
+pub(super) fn named(name: &str) -> anyhow::Result<&'static Suite> {
+    let suite = SUITES.iter().find(|suite| suite.name == name);
+    suite.with_context(|| format!("unknown suite {name}: see `cargo xtask test --all --list`"))
 }
 
 /// The prefix of the paths of the tests in a Rust file.

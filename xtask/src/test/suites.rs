@@ -1,7 +1,7 @@
 //! The list of all suites. Within a tier, the long ones stand first, because suites start in this order.
 
-use super::Build::{Benchmarks, Full, LongRuns, Model, Plain};
-use super::suite::Tier::{Changed, Ci, Quick, Release};
+use super::Build::{Benchmarks, Full, LongRuns, Model, Plain, Protobuf};
+use super::suite::Tier::{Changed, Ci, Long, Quick, Release};
 use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
 use super::suite::{Suite, Tier};
 use crate::pinned::Tool::{
@@ -12,9 +12,8 @@ use crate::pinned::Tool::{
 /// The programs with which commands install their servers and clients.
 const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mvn", "npm", "python3"];
 
-/// The programs of the Debian packages that `cargo xtask package release` and `package try` need on x86-64.
-const PACKAGING: &[&str] =
-    &["dh", "help2man", "aarch64-linux-gnu-gcc", "qemu-aarch64", "umoci", "skopeo", "systemd-analyze"];
+/// The programs that `cargo xtask package release` and `package try` need.
+const PACKAGING: &[&str] = &["dh", "help2man", "java", "micromamba", "umoci", "skopeo", "systemd-analyze"];
 
 /// Tests with real clients.
 const fn clients(tier: Tier, name: &'static str, prefixes: &'static [&'static str]) -> Suite {
@@ -26,9 +25,14 @@ const fn short_run(tier: Tier, name: &'static str, command: &'static str) -> Sui
     Suite::new(tier, name, Command(command)).builds(&[Plain, LongRuns]).programs(INSTALLERS)
 }
 
+/// A run on the program of the packages.
+const fn packaged(name: &'static str, command: &'static str) -> Suite {
+    Suite::new(Release, name, Command(command)).builds(&[LongRuns]).programs(INSTALLERS)
+}
+
 /// A long run, with its own build.
 const fn long_run(name: &'static str, command: &'static str) -> Suite {
-    Suite::new(Release, name, Command(command)).programs(INSTALLERS)
+    Suite::new(Long, name, Command(command)).programs(INSTALLERS)
 }
 
 pub(crate) static SUITES: &[Suite] = &[
@@ -88,7 +92,8 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/core/log/tests/integration/salvage/",
         ]),
     ),
-    short_run(Ci, "upgrade-short", "upgrade d1fb5d7d -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer]),
+    short_run(Ci, "upgrade-short", "upgrade d1fb5d7d -- --writes 10 --longest-write 180 --ttl 30")
+        .tools(&[OldServer("d1fb5d7d")]),
     Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
     Suite::new(Ci, "simulation-10", Simulation(10)),
     Suite::new(
@@ -100,7 +105,7 @@ pub(crate) static SUITES: &[Suite] = &[
         ]),
     ),
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
-    Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Full]),
+    Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Protobuf]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
     Suite::new(Ci, "openssl", Tests(&["crates/base/tls/tests/openssl/"])).builds(&[Full]).tools(&[Utilities]),
     Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
@@ -111,7 +116,7 @@ pub(crate) static SUITES: &[Suite] = &[
         Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/journal/", "xtask/src/test/shared_build/"]),
     )
     .programs(&["git", "tar"]),
-    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model]),
+    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model, Protobuf]),
     // The suites that changed paths choose.
     clients(Changed, "console", &["crates/testing/e2e/tests/cluster/browser/"])
         .tools(&[Chromium, Etcd, Haproxy, Utilities])
@@ -294,10 +299,27 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/frame/grpc/",
         STORAGE_TESTS,
     ]),
-    // The tier of a release.
-    long_run("package", "package release").programs(PACKAGING),
-    long_run("package-trial", "package try").with_root(),
-    long_run("sim", "sim --seeds 1000").programs(&[]),
+    // The gate of a release.
+    packaged("release-install", "package try").programs(PACKAGING).paths(&["docs/install.md"]).with_root(),
+    packaged("release-upgrades", "upgrade -- --writes 30 --longest-write 180 --ttl 30"),
+    packaged("release-brokers", "clients kafka-newest rocketmq-tools"),
+    packaged("release-stores", "clients etcdctl-3.4 etcdctl-3.7 kazoo-newest curator"),
+    packaged("release-registries", "clients nacos-java-2.5 nacos-python eureka-spring"),
+    packaged("release-redis", "clients sentinel-redis-py sentinel-jedis locks-redisson"),
+    packaged("release-oracle-etcd", "oracle etcd --operations 3000 --quiet-seconds 0"),
+    packaged("release-oracle-zookeeper", "oracle zookeeper --operations 3000"),
+    packaged("release-oracle-eureka", "oracle eureka --cases 3"),
+    // It compares the decisions of the same source, without a member.
+    packaged("release-oracle-kafka", "oracle kafka --operations 100"),
+    packaged("release-replay-nacos", "replay nacos"),
+    packaged("release-h2spec", "h2spec"),
+    // These keep the timeouts that users have, so nothing runs beside them.
+    packaged("release-kubernetes", "kubernetes --without-chart").alone(),
+    packaged("release-systems", "systems coredns tree_cache celery").alone(),
+    packaged("release-fault-guards", "faults --guards").with_root().alone(),
+    packaged("release-soak", "soak --minutes 10").with_root().alone(),
+    // The long runs.
+    long_run("sim", "sim --seeds 1000 --jobs 2").programs(&[]),
     long_run("recovery", "recovery").programs(&[]),
     long_run("stories", "stories").programs(&[]),
     long_run("replay-sentinel", "replay sentinel"),
@@ -319,27 +341,23 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("screenshots", "screenshots"),
     // Its pods get the machine's own curl.
     long_run("chart", "chart").programs(&["apt-get", "curl", "micromamba", "openssl"]).with_root(),
-    long_run("faults", "faults").with_root(),
+    long_run("faults-etcd", "faults etcd").with_root(),
+    long_run("faults-zookeeper", "faults zookeeper").with_root(),
+    long_run("faults-kafka", "faults kafka").with_root(),
+    long_run("faults-rocketmq", "faults rocketmq").with_root(),
+    long_run("faults-nacos", "faults nacos").with_root(),
+    long_run("faults-eureka", "faults eureka").with_root(),
+    long_run("faults-sentinel", "faults sentinel").with_root(),
+    long_run("faults-redis", "faults redis").with_root(),
+    long_run("faults-postgresql", "faults postgresql").with_root(),
     long_run("soak", "soak").with_root(),
-    long_run("soak-state", "soak state -- 1 15").programs(&[]),
+    long_run("soak-state", "soak state").programs(&[]),
     long_run("storm-etcd", "storm etcd"),
     long_run("storm-zookeeper", "storm zookeeper"),
     long_run("storm-kafka", "storm kafka"),
-    long_run("failover", "failover"),
-    long_run("compare", "compare"),
-    long_run("bench-clusters", "bench clusters"),
-    long_run("bench-console", "bench console"),
-    long_run("bench-eureka", "bench eureka"),
-    long_run("bench-footprint", "bench footprint").with_root(),
-    long_run("bench-kafka", "bench kafka"),
-    long_run("bench-nacos", "bench nacos"),
-    long_run("bench-neighbours", "bench neighbours"),
-    long_run("bench-neighbours-memory", "bench neighbours memory"),
-    long_run("bench-placement", "bench placement"),
-    long_run("bench-redis", "bench redis"),
-    long_run("bench-rocketmq", "bench rocketmq"),
-    long_run("bench-storage", "bench storage"),
-    long_run("bench-workers", "bench workers"),
+    long_run("neighbours-memory", "bench neighbours memory"),
+    long_run("cargo-install", "package try --git").with_root(),
+    long_run("training", "package train"),
 ];
 
 /// The code that the simulator runs.
@@ -375,6 +393,7 @@ pub(super) const COMMON_PATHS: &[&str] = &[
     "crates/testing/long-runs/src/wait.rs",
     "xtask/src/long.rs",
     "xtask/src/pinned",
+    "xtask/src/seed.rs",
 ];
 
 /// Prefixes of the files for which `.ci/run` is enough, unless a suite lists them.
@@ -407,5 +426,5 @@ pub(super) const CI_PATHS: &[&str] = &[
     "xtask/",
 ];
 
-/// The commands of `cargo xtask` that belong to no suite: they run the suites, or write files of the repository.
-pub(crate) const NO_SUITES: &[&str] = &["test", "editor", "bench summary"];
+/// The commands of `cargo xtask` that belong to no suite: they run the suites, write files of the repository, or measure.
+pub(crate) const NO_SUITES: &[&str] = &["test", "release", "long-runs", "editor", "bench", "compare", "failover"];

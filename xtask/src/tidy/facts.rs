@@ -110,8 +110,10 @@ impl Facts {
                 found.push(format!("configuration key {name}"));
             }
         }
-        let scripts =
-            line.split("cargo xtask ").skip(1).filter_map(|rest| rest.split(|letter| !is_of_a_name(letter)).next());
+        let scripts = line
+            .split("cargo xtask ")
+            .skip(1)
+            .filter_map(|rest| rest.split(|letter| !is_of_a_name(letter) && letter != '-').next());
         found.extend(scripts.filter(|name| !self.scripts.contains(*name)).map(|name| format!("script {name}")));
         found
     }

@@ -32,13 +32,12 @@ pub(super) fn stale_paths(exists: impl Fn(&str) -> bool) -> Vec<String> {
     stale.map(|listed| format!("{LIST}: no file begins with {listed}")).collect()
 }
 
-/// Checks that a suite runs each command, such as `soak` or `bench redis`.
+/// Checks that a suite runs each command, such as `soak`.
 pub(super) fn check_commands(commands: &BTreeSet<String>) -> Vec<String> {
     let in_suites =
         SUITES.iter().filter_map(|suite| if let Work::Command(words) = suite.work { Some(words) } else { None });
-    let known: Vec<String> = in_suites.chain(NO_SUITES.iter().copied()).map(|words| format!("{words} ")).collect();
-    let missing =
-        commands.iter().filter(|command| !known.iter().any(|words| words.starts_with(&format!("{command} "))));
+    let known: Vec<_> = in_suites.chain(NO_SUITES.iter().copied()).map(|words| words.split(' ').next()).collect();
+    let missing = commands.iter().filter(|command| !known.contains(&command.split(' ').next()));
     missing.map(|command| format!("{LIST}: no suite runs `cargo xtask {command}`")).collect()
 }
 
@@ -63,7 +62,7 @@ mod tests {
 
     #[test]
     fn a_command_without_a_suite_is_found() {
-        let commands = ["bench", "bench redis", "bench red", "editor", "fuzz"].map(str::to_owned).into();
+        let commands = ["bench", "bench redis", "soak", "soa", "editor", "fuzz"].map(str::to_owned).into();
         assert_eq!(check_commands(&commands).len(), 2);
     }
 }

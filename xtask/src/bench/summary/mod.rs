@@ -45,6 +45,8 @@ pub(crate) struct Options {
 pub(super) fn run(root: &Path, options: &Options) -> anyhow::Result<ExitCode> {
     let outputs = root.join(OUTPUTS);
     if !options.saved {
+        let is_named = std::env::var_os("CONCLAVE_BINARY").is_some();
+        ensure!(is_named, "{PAGE} has the figures of a package: set CONCLAVE_BINARY={}", crate::package::PROGRAM);
         measure(root, options, &outputs)?;
     }
     let summary = Summary::read(&outputs)?;

@@ -71,8 +71,14 @@ pub(crate) fn main() -> anyhow::Result<()> {
     for (system, scenarios) in &plan {
         let sides = [Side::Conclave].into_iter().chain(system.original.map(|_| Side::Original));
         for side in sides.filter(|side| only.is_none_or(|only| only == *side)) {
-            let files = scenarios.iter().map(|scenario| results.file(system, side, scenario));
-            files.filter(|file| !arguments.resume && file.exists()).try_for_each(std::fs::remove_file)?;
+            for scenario in scenarios {
+                let Some(outcome) = results.read(system, side, scenario) else { continue };
+                // An unchanged original is measured once. A failed recovery may be the machine's fault, and would lower the bar for good.
+                let is_known = side == Side::Original && only.is_none() && outcome.not_recovered.is_none();
+                if !is_known && !arguments.resume {
+                    std::fs::remove_file(results.file(system, side, scenario))?;
+                }
+            }
             jobs.push((*system, side, scenarios));
         }
     }

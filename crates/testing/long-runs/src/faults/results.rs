@@ -30,8 +30,10 @@ impl Results<'_> {
         self.0.join(system.name).join(side.name()).join(scenario.name)
     }
 
+    /// The file of an outcome. `cargo xtask` gives a fingerprint of the lab and the originals, so a change of either voids it.
     pub(super) fn file(&self, system: &System, side: Side, scenario: &Scenario) -> PathBuf {
-        self.logs(system, side, scenario).with_extension("json")
+        let lab = std::env::var("CONCLAVE_LAB_FINGERPRINT").unwrap_or_default();
+        self.logs(system, side, scenario).with_extension(format!("{lab}.json"))
     }
 
     pub(super) fn read(&self, system: &System, side: Side, scenario: &Scenario) -> Option<Outcome> {

@@ -13,7 +13,7 @@ const STEPS: u64 = 200_000;
 fn main() {
     let numbers: Vec<u64> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let first = numbers.first().copied().unwrap_or(1);
-    let minutes = numbers.get(1).copied().unwrap_or(10);
+    let minutes = numbers.get(1).copied().unwrap_or(15);
     let start = Instant::now();
     let mut all = walk::Counts::default();
     let mut seed = first;

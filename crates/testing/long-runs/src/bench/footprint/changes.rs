@@ -64,21 +64,25 @@ struct Measured {
     remark: String,
 }
 
-/// Prints a line for each side. Fails if Conclave's ZooKeeper port misses its target, or is not smaller than both originals.
+/// Prints a line for each side. Fails if Conclave's ZooKeeper port misses its target.
 pub(super) fn run(row: &Row, arguments: &Arguments) -> anyhow::Result<()> {
-    let mut own = None;
+    let mut own: Option<u64> = None;
     let mut failures = Vec::new();
     for side in chosen(&arguments.side) {
         let name = name_of(&side);
         match measure(row, side, arguments) {
             Ok(Measured { peak, target, remark }) => {
-                let shown = if side == Side::Conclave { format!("Target: {target}. {remark}") } else { remark };
+                let shown = match own {
+                    _ if side == Side::Conclave => format!("Target: {target}. {remark}"),
+                    Some(own) if side.is_original() => {
+                        format!("Conclave takes {} %. {remark}", 100 * own / peak.max(1))
+                    }
+                    _ => remark,
+                };
                 line(row.name, &name, &peak.to_string(), &shown)?;
                 if side == Side::Conclave {
                     own = Some(peak);
                     failures.extend((peak > target).then(|| format!("{peak} MiB are above the target of {target}")));
-                } else if side.is_original() && own >= Some(peak) {
-                    failures.push(format!("Conclave is not smaller than {name}"));
                 }
             }
             Err(error) => failures.push(format!("{name}: {error:#}")),

@@ -1,0 +1,50 @@
+//! The servers of older commits. Each is built once, and only its program stays, in `target/tools/commits`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context as _;
+
+use crate::long::must_succeed;
+use crate::{cargo, git, pinned};
+
+/// The versions whose members are replaced without downtime, the newest first.
+pub(crate) const SUPPORTED: [&str; 5] = ["1f8c53f7", "d1fb5d7d", "d22321b", "82c7595", "00e08fa"];
+
+/// The path of a commit's server. It is built with today's settings of the profile, so that a comparison measures only the code.
+pub(crate) fn built(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
+    let hash = git::resolve(root, commit)?;
+    let folder = pinned::folder(root).join("commits").join(format!("{hash}-{profile}"));
+    let program = folder.join("conclave");
+    let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
+    let (_, profiles) = split_at_profiles(&manifest)?;
+    // Nothing measures an unoptimised server, so new settings leave it valid.
+    let settings = if profile == "dev" { "" } else { profiles };
+
+    pinned::install_once(&folder, settings, || {
+        let tree = folder.join("source");
+        unpack(root, &hash, &tree)?;
+        let old = fs::read_to_string(tree.join("Cargo.toml"))?;
+        fs::write(tree.join("Cargo.toml"), [split_at_profiles(&old)?.0, profiles].concat())?;
+
+        let mut build = cargo::with_low_priority();
+        build.args(["build", "--quiet", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
+        must_succeed(build.args(cargo::WITH_SYMBOLS).current_dir(&tree))?;
+        fs::rename(tree.join("target").join(cargo::folder_of(profile)).join("conclave"), &program)?;
+        Ok(fs::remove_dir_all(tree)?)
+    })?;
+    Ok(program)
+}
+
+fn unpack(root: &Path, commit: &str, tree: &Path) -> anyhow::Result<()> {
+    fs::create_dir(tree)?;
+    let archive = tree.join("source.tar");
+    must_succeed(Command::new("git").args(["archive", commit, "--output"]).arg(&archive).current_dir(root))?;
+    must_succeed(Command::new("tar").args(["--extract", "--file"]).arg(archive).current_dir(tree))
+}
+
+/// The profiles stand at the end of each commit's manifest.
+fn split_at_profiles(manifest: &str) -> anyhow::Result<(&str, &str)> {
+    Ok(manifest.split_at(manifest.find("\n[profile.").context("Cargo.toml has no profile")?))
+}
