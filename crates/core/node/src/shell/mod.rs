@@ -132,6 +132,16 @@ pub struct Running {
     store: Store,
     /// Dropping this sender ends the scrub's thread.
     scrubs: mpsc::Sender<()>,
+    event_loop: StopOnDrop,
+}
+
+/// Ends the event loop, also that of a member that is dropped without [`Running::stop`].
+struct StopOnDrop(Arc<Shared>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.inbox.post(Event::Stop);
+    }
 }
 
 /// Starts a member: recovers its data folder, listens for peers, and starts its threads. It does not wait for a leader.
@@ -234,12 +244,12 @@ pub async fn start_with(
     let scrub_thread = move || scrubber.run();
     usage::start(&options.data, &shared).map_err(StartError::Thread)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
-    for event_loop in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
-        let spawned = spawn("core", move || event_loop.run());
-        threads.push(spawned.inspect_err(|_| shared.inbox.post(Event::Stop))?);
+    let event_loop = StopOnDrop(shared.clone());
+    for core in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
+        threads.push(spawn("core", move || core.run())?);
     }
     info!("member {} of ensemble {} started", own.name, options.ensemble);
-    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs })
+    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs, event_loop })
 }
 
 /// Starts the thread that reads the log for the member. A continuous backup reads it on its own thread.
@@ -294,7 +304,7 @@ impl Running {
             // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
             let _ = timeout(HAND_OVER_TIMEOUT, status.wait_for(|status| !could_hand_over(status))).await;
         }
-        self.shared.inbox.post(Event::Stop);
+        drop(self.event_loop);
         drop(self.scrubs);
         self.threads.extend(self.store.close());
         for thread in self.threads.drain(..).rev() {

@@ -88,3 +88,13 @@ fn turns_go_on_while_a_write_of_the_log_is_stalled() {
     runtime.block_on(eventually("the stalled put", async || handle.view().revision() > revision));
     runtime.block_on(running.stop());
 }
+
+#[tokio::test]
+async fn a_dropped_member_ends_its_event_loop() {
+    let folder = tempfile::tempdir().unwrap();
+    let running = crate::start(options(folder.path()), protocols()).await.unwrap();
+    let shared = Arc::clone(&running.shared);
+    assert!(!shared.inbox.is_closed());
+    drop(running);
+    eventually("the end of the event loop", async || shared.inbox.is_closed()).await;
+}
