@@ -24,6 +24,8 @@ pub(crate) enum Build {
     Model,
     /// The generator of protobuf code. It would add features to the dependencies of the server.
     Protobuf,
+    /// The tests of TLS with the program `openssl`, which `cargo test` leaves out.
+    Openssl,
 }
 
 impl Build {
@@ -40,15 +42,15 @@ impl Build {
             }
             Build::LongRuns => "--package conclave-long-runs --all-features",
             Build::Model => "--package conclave-model",
+            Build::Openssl => "--package conclave-tls",
             Build::Protobuf => "--package conclave-protobuf",
         }
     }
 
     fn targets(self) -> &'static str {
         match self {
-            Build::Plain | Build::Model | Build::Protobuf => "--tests",
-            // The pattern adds the programs that `cargo test` leaves out.
-            Build::Full => "--tests --test *",
+            Build::Plain | Build::Full | Build::Model | Build::Protobuf => "--tests",
+            Build::Openssl => "--test openssl",
             Build::LongRuns => "--bins",
             Build::Benchmarks => "--bench * --example *",
         }

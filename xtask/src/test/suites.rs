@@ -1,6 +1,6 @@
 //! The list of all suites. Within a tier, the long ones stand first, because suites start in this order.
 
-use super::Build::{Benchmarks, Full, LongRuns, Model, Plain, Protobuf};
+use super::Build::{Benchmarks, Full, LongRuns, Model, Openssl, Plain, Protobuf};
 use super::suite::Tier::{Changed, Ci, Long, Quick, Release};
 use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
 use super::suite::{Suite, Tier};
@@ -107,7 +107,7 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Ci, "doc-tests", DocumentationTests).builds(&[Full]),
     Suite::new(Ci, "generated-code", Tests(&["crates/testing/protobuf/"])).builds(&[Protobuf]),
     Suite::new(Ci, "site", Command("manual")).programs(&["micromamba", "npm"]),
-    Suite::new(Ci, "openssl", Tests(&["crates/base/tls/tests/openssl/"])).builds(&[Full]).tools(&[Utilities]),
+    Suite::new(Ci, "openssl", Tests(&["crates/base/tls/tests/openssl/"])).builds(&[Openssl]).tools(&[Utilities]),
     Suite::new(Ci, "s3-unit", Tests(&["crates/frame/backup-store/", "crates/conclave/src/backup_place/"]))
         .builds(&[Full]),
     Suite::new(
@@ -116,7 +116,7 @@ pub(crate) static SUITES: &[Suite] = &[
         Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/journal/", "xtask/src/test/shared_build/"]),
     )
     .programs(&["git", "tar"]),
-    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model, Protobuf]),
+    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model, Protobuf, Openssl]),
     // The suites that changed paths choose.
     clients(Changed, "console", &["crates/testing/e2e/tests/cluster/browser/"])
         .tools(&[Chromium, Etcd, Haproxy, Utilities])
