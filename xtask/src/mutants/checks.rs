@@ -1,11 +1,12 @@
 //! The programs that may notice a known bug, and what their outputs say. Each is built once, from the copy of the source with
 //! all the bugs in it; the environment chooses one, or none.
 
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::Context as _;
+use rustix::process::Signal;
 use tokio::process::Command;
 
 use super::patch::Simulation;
@@ -13,8 +14,8 @@ use super::patch::Simulation;
 /// The variable that puts one known bug in.
 const CHOICE: &str = "CONCLAVE_MUTANT";
 
-/// A check that takes longer has been hung by the bug, which is a way to notice it.
-const TIMEOUT: Duration = Duration::from_secs(600);
+/// The kernel kills a check after this CPU time. Time by the clock would depend on the other work of the machine.
+pub(super) const CPU_SECONDS: u32 = 1800;
 
 /// The number of seeds of `--joins`: four for each scenario.
 const JOIN_SEEDS: &str = "20";
@@ -27,8 +28,15 @@ const NEIGHBOUR_SEEDS: &str = "3";
 pub(super) enum Verdict {
     /// It found nothing wrong.
     Nothing,
-    /// It found something wrong: where, in a few words.
-    Noticed(String),
+    /// It found something wrong.
+    Noticed {
+        /// The seed, case or script, in a few words.
+        place: String,
+        /// All that the check printed.
+        output: String,
+    },
+    /// It ran out of CPU time or memory. A slow machine can cause that, so it says nothing about the bug.
+    Killed,
 }
 
 /// The programs with all the bugs in them.
@@ -69,14 +77,14 @@ impl Checks {
     /// All golden scripts.
     pub(super) async fn scripts(&self, mutant: Option<&str>) -> anyhow::Result<Verdict> {
         let mut command = self.command(&self.tests, mutant);
-        self.judge(command.arg("tests::scripts"), noticed_by_scripts).await
+        judge(command.arg("tests::scripts"), noticed_by_scripts).await
     }
 
     /// The seeded walker, until a seed notices something.
     pub(super) async fn walker(&self, mutant: Option<&str>, seeds: u64) -> anyhow::Result<Verdict> {
         let mut command = self.command(&self.tests, mutant);
         command.arg("tests::walker::the_ensemble_is_safe").env("CONCLAVE_RAFT_SEEDS", seeds.to_string());
-        self.judge(&mut command, noticed_by_walker).await
+        judge(&mut command, noticed_by_walker).await
     }
 
     /// The bounded model check: one small world, or all.
@@ -87,7 +95,7 @@ impl Checks {
         if let Some(world) = world {
             command.args(["--only", world]);
         }
-        self.judge(&mut command, noticed_by_model).await
+        judge(&mut command, noticed_by_model).await
     }
 
     /// The simulator, until a seed notices something.
@@ -96,7 +104,7 @@ impl Checks {
         let mut command = self.command(simulator, mutant);
         // Short worlds in which always something is wrong: the long ones would take too long for as much.
         command.args(["--seeds", &seeds.to_string(), "--simulate", "60"]);
-        self.judge(&mut command, noticed_by_simulator).await
+        judge(&mut command, noticed_by_simulator).await
     }
 
     /// The simulation that a patch names, until a seed or a case fails.
@@ -104,37 +112,41 @@ impl Checks {
         let (_, simulator) = self.more.as_ref().context("the simulator was not built")?;
         let mut command = self.command(simulator, mutant);
         match simulation {
-            Simulation::Joins => self.judge(command.args(["--joins", JOIN_SEEDS]), noticed_by_simulator).await,
+            Simulation::Joins => judge(command.args(["--joins", JOIN_SEEDS]), noticed_by_simulator).await,
             Simulation::Neighbours => {
-                self.judge(command.args(["--neighbours", NEIGHBOUR_SEEDS]), noticed_by_simulator).await
+                judge(command.args(["--neighbours", NEIGHBOUR_SEEDS]), noticed_by_simulator).await
             }
-            Simulation::Recovery(family) => {
-                self.judge(command.arg("--recovery").arg(family), noticed_by_recovery).await
-            }
+            Simulation::Recovery(family) => judge(command.arg("--recovery").arg(family), noticed_by_recovery).await,
         }
     }
 
     fn command(&self, program: &Path, mutant: Option<&str>) -> Command {
-        let mut command = Command::new(program);
+        let mut command = limited(program, CPU_SECONDS);
         command
             .current_dir(self.copy.join("crates/core/raft"))
             .env_remove(CHOICE)
             .envs(mutant.map(|name| (CHOICE, name)));
         command
     }
+}
 
-    async fn judge(&self, command: &mut Command, told: fn(&str) -> String) -> anyhow::Result<Verdict> {
-        let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
-        let Ok(output) = tokio::time::timeout(TIMEOUT, output).await else {
-            return Ok(Verdict::Noticed("it hangs".to_owned()));
-        };
-        let output = output.context("a check cannot be started")?;
-        if output.status.success() {
-            return Ok(Verdict::Nothing);
-        }
-        let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-        Ok(Verdict::Noticed(told(&said)))
+/// A command for this program, which the kernel kills after this CPU time.
+fn limited(program: &Path, cpu_seconds: u32) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"ulimit -t "$0" && exec "$@""#, &cpu_seconds.to_string()]).arg(program);
+    command
+}
+
+async fn judge(command: &mut Command, place_in: fn(&str) -> String) -> anyhow::Result<Verdict> {
+    let ended = command.stdin(Stdio::null()).kill_on_drop(true).output().await.context("a check cannot be started")?;
+    if ended.status.success() {
+        return Ok(Verdict::Nothing);
     }
+    if ended.status.signal() == Some(Signal::KILL.as_raw()) {
+        return Ok(Verdict::Killed);
+    }
+    let output = (String::from_utf8_lossy(&ended.stdout) + String::from_utf8_lossy(&ended.stderr)).into_owned();
+    Ok(Verdict::Noticed { place: place_in(&output), output })
 }
 
 /// Builds with the known bugs in, and tells the programs that came of it.
@@ -216,7 +228,20 @@ fn noticed_by_recovery(said: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::{Path, Verdict, judge, limited};
     use super::{noticed_by_model, noticed_by_scripts, noticed_by_simulator, noticed_by_walker};
+
+    async fn verdict(script: &str) -> Verdict {
+        judge(limited(Path::new("sh"), 1).args(["-c", script]), noticed_by_simulator).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_a_check_that_fails_by_itself_notices_a_bug() {
+        assert_eq!(verdict("true").await, Verdict::Nothing);
+        assert_eq!(verdict("while :; do :; done").await, Verdict::Killed);
+        let noticed = Verdict::Noticed { place: "7".to_owned(), output: "seed 7, two leaders\n".to_owned() };
+        assert_eq!(verdict("echo seed 7, two leaders; exit 1").await, noticed);
+    }
 
     #[test]
     fn outputs_are_understood() {

@@ -22,13 +22,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail};
 use clap::Args;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::screen::say;
-use checks::{Checks, Verdict};
+use checks::{CPU_SECONDS, Checks, Verdict};
 use patch::{Mutant, Simulation};
 
 /// The most short runs of the simulator for a bug that it must find. From 100 on, the simulator also complains about faults
@@ -92,7 +92,9 @@ pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCod
     }
     let mut rows = Vec::new();
     while let Some(row) = tasks.join_next().await {
-        rows.push(row??);
+        let (position, row) = row??;
+        say(&format!("{}: {}", row.mutant.name, row.complaint().as_deref().unwrap_or("found")));
+        rows.push((position, row));
     }
     rows.sort_by_key(|(position, _)| *position);
     let rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
@@ -101,19 +103,31 @@ pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCod
 
 /// A check that finds something wrong where nothing is proves nothing.
 async fn look_without(checks: &Checks, wishes: &Wishes, mutants: &[Mutant]) -> anyhow::Result<()> {
-    let sound = |verdict: Verdict| verdict == Verdict::Nothing;
     let core = mutants.iter().any(Mutant::is_in_core);
-    ensure!(!core || sound(checks.scripts(None).await?), "the scripts fail with no known bug in");
-    if core && !wishes.scripts {
-        ensure!(sound(checks.walker(None, wishes.seeds).await?), "the walker fails with no known bug in");
-        ensure!(sound(checks.model(None, None).await?), "the model check fails with no known bug in");
+    if core {
+        ensure_sound("the scripts", checks.scripts(None)).await?;
     }
+    if core && !wishes.scripts {
+        ensure_sound("the walker", checks.walker(None, wishes.seeds)).await?;
+        ensure_sound("the model check", checks.model(None, None)).await?;
+    }
+
     let simulated = mutants.iter().map(|mutant| wishes.simulated(mutant)).max().unwrap_or(0);
     if simulated > 0 {
-        ensure!(sound(checks.simulator(None, simulated).await?), "the simulator fails with no known bug in");
+        ensure_sound("the simulator", checks.simulator(None, simulated)).await?;
     }
     for simulation in mutants.iter().filter_map(|mutant| wishes.simulation(mutant)).collect::<BTreeSet<_>>() {
-        ensure!(sound(checks.simulation(None, simulation).await?), "{simulation:?} fails with no known bug in");
+        ensure_sound(&format!("{simulation:?}"), checks.simulation(None, simulation)).await?;
+    }
+    Ok(())
+}
+
+async fn ensure_sound(name: &str, check: impl Future<Output = anyhow::Result<Verdict>>) -> anyhow::Result<()> {
+    let began = Instant::now();
+    match check.await? {
+        Verdict::Nothing => say(&format!("Passed without a known bug: {name}, in {} s", began.elapsed().as_secs())),
+        Verdict::Noticed { output, .. } => bail!("failed without a known bug: {name}\n{output}"),
+        Verdict::Killed => bail!("killed without a known bug: {name}. A check has {CPU_SECONDS} s of CPU time"),
     }
     Ok(())
 }
@@ -163,7 +177,7 @@ impl Wishes {
 impl Row {
     /// What is less than it should be, if anything is.
     fn complaint(&self) -> Option<String> {
-        let missed = |verdict: &Option<Verdict>| *verdict == Some(Verdict::Nothing);
+        let missed = |verdict: &Option<Verdict>| matches!(verdict, Some(Verdict::Nothing | Verdict::Killed));
         if self.mutant.needs_simulator() && missed(&self.simulator) {
             return Some("the simulator does not find it".to_owned());
         }
@@ -179,7 +193,8 @@ fn shown(verdict: Option<&Verdict>) -> &str {
     match verdict {
         None => "",
         Some(Verdict::Nothing) => "-",
-        Some(Verdict::Noticed(how)) => how,
+        Some(Verdict::Noticed { place, .. }) => place,
+        Some(Verdict::Killed) => "killed",
     }
 }
 
