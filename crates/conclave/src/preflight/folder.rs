@@ -1,12 +1,12 @@
-//! The check `folder`: whether the member can use its data folder, its backup folder and its files. It reads the data folder's
-//! `identity` and `lock` files, which are texts for people, and may not know the log.
+//! The check `folder`: whether the member can use its data folder, its backup folder and its files. The content of the data folder
+//! is judged by the code that starts a member.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use node::{LOG_FOLDER, NodeId, id_of};
+use node::LOG_FOLDER;
 use rustix::fs::{Access, FlockOperation, access, flock};
 use rustix::io::Errno;
 use rustix::process::geteuid;
@@ -15,14 +15,6 @@ use super::finding::{Check, Finding, Severity};
 use crate::config::{Configuration, unreadable_files};
 use crate::file_owner::MEMBER_FOLDERS;
 pub(super) use crate::file_owner::existing;
-
-/// The member to which a data folder belongs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Owner {
-    ensemble: String,
-    id: u64,
-    name: String,
-}
 
 pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let backup = configuration.backup_options().and_then(|backup| unwritable(backup.place.path()?, "backup.folder"));
@@ -40,16 +32,21 @@ fn check_data(configuration: &Configuration) -> Vec<Finding> {
     if unusable.as_ref().is_some_and(|finding| finding.severity == Severity::Error) {
         return unusable.into_iter().collect();
     }
-    let own = configuration.own();
-    let id = id_of(configuration.node_options().numbered().id);
-    let own = Owner { ensemble: configuration.ensemble.clone(), id, name: own.name.clone() };
-    let belongs = read(&log.join("identity")).map(|text| judge_owner(&data, text.as_deref().and_then(owner), &own));
-    let used = holder(&log.join("lock")).map(|process| process.map(|process| judge_lock(&data, &process)));
-    [belongs, used]
-        .into_iter()
-        .filter_map(|found| found.unwrap_or_else(|problem| Some(unread(&data, &problem))))
-        .chain(unusable)
-        .collect()
+    let found = match holder(&log.join("lock")) {
+        Ok(None) => refusal(configuration).map(|message| Finding::error(Check::Folder, message)),
+        Ok(Some(process)) => Some(judge_lock(&data, &process)),
+        Err(problem) => Some(unread(&data, &problem)),
+    };
+    found.into_iter().chain(unusable).collect()
+}
+
+/// The error with which `serve` would refuse the data folder.
+fn refusal(configuration: &Configuration) -> Option<String> {
+    admin::take_over::fenced(&configuration.data_folder()).or_else(|| {
+        let protocols = crate::protocols::all();
+        let checked = node::check_data_folder(configuration.node_options(), &configuration.member, &protocols);
+        checked.err().map(|error| error.to_string())
+    })
 }
 
 fn unread(data: &Path, problem: &io::Error) -> Finding {
@@ -100,31 +97,6 @@ pub(super) fn has_data(data: &Path) -> bool {
     data.join(LOG_FOLDER).join("identity").exists()
 }
 
-fn read(file: &Path) -> io::Result<Option<String>> {
-    match fs::read_to_string(file) {
-        Ok(text) => Ok(Some(text)),
-        Err(missing) if missing.kind() == ErrorKind::NotFound => Ok(None),
-        Err(problem) => Err(problem),
-    }
-}
-
-/// The owner by the `identity` file. `None` for a damaged file: the start repairs it, or tells what to do.
-fn owner(identity: &str) -> Option<Owner> {
-    let field = |name: &str| identity.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned);
-    let number = field("member ")?.parse().ok()?;
-    Some(Owner { ensemble: field("ensemble ")?, id: id_of(NodeId(number)), name: field("name ")? })
-}
-
-fn judge_owner(data: &Path, found: Option<Owner>, own: &Owner) -> Option<Finding> {
-    let found = found.filter(|found| found != own)?;
-    let shown = |owner: &Owner| format!("member {} (ID {}) of ensemble {}", owner.name, owner.id, owner.ensemble);
-    let data = data.display();
-    let found = shown(&found);
-    let own = shown(own);
-    let message = format!("data folder {data} belongs to {found}, this is {own}: correct `data` or `member`");
-    Some(Finding::error(Check::Folder, message))
-}
-
 /// The process that holds the lock, by the number in the file.
 fn holder(lock: &Path) -> io::Result<Option<String>> {
     let file = match File::open(lock) {
@@ -150,21 +122,6 @@ fn judge_lock(data: &Path, process: &str) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn member(id: u64) -> Owner {
-        Owner { ensemble: "orders".to_owned(), id, name: format!("m{id}") }
-    }
-
-    #[test]
-    fn the_folder_of_another_member_is_told() {
-        let identity = "conclave member folder, format 1\nensemble orders\nmember 2\nname m2\nchecksum 5f0c81aa\n";
-        let judged = |text: &str| judge_owner(Path::new("d"), owner(text), &member(1)).map(|finding| finding.message);
-        let expected = "data folder d belongs to member m2 (ID 2) of ensemble orders, this is member m1 (ID 1) of ensemble orders: \
-                        correct `data` or `member`";
-        assert_eq!(judged(identity).as_deref(), Some(expected));
-        assert_eq!(judged(&identity.replace('2', "1")), None);
-        assert_eq!([judged(""), judged("member x\n")], [None, None]);
-    }
 
     #[test]
     fn a_folder_in_use_is_told_and_stays_as_it_was() {

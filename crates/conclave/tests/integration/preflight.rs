@@ -2,9 +2,10 @@
 //! rules, which have tests of their own.
 
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 use test_kit::free_address;
@@ -92,7 +93,7 @@ fn all_problems_are_told_at_once_until_they_are_ignored() {
     assert!(message("error", "ports").contains(&format!("(process {own})")), "{report}");
     assert!(message("error", "address").contains(foreign), "{report}");
     assert!(message("error", "names").starts_with("cannot resolve mmm"), "{report}");
-    assert!(message("error", "folder").contains("belongs to member m7 (ID 7)"), "{report}");
+    assert!(message("error", "folder").contains("corrupt `identity` file"), "{report}");
     assert!(message("error", "certificates").contains("none.pem"), "{report}");
     assert!(message("warning", "filesystem").contains("tmpfs"), "{report}");
     assert!(message("warning", "memory").contains("quota.hard_bytes is 1024 GiB"), "{report}");
@@ -107,4 +108,66 @@ fn all_problems_are_told_at_once_until_they_are_ignored() {
     let ignored = [&errors[..], &["room"]].concat();
     assert_eq!(run(&ignored[1..], &[]).status.code(), Some(1));
     assert_eq!(run(&ignored, &[]).status.code(), Some(0));
+}
+
+/// Whether the member starts. It is killed then.
+fn starts(folder: &Path) -> bool {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_conclave"));
+    command.args(["serve", "--config", "m1.toml"]).current_dir(folder).stderr(Stdio::piped());
+    let mut member = command.env_remove("CONCLAVE_MEMBER").env_remove("CONCLAVE_LOG").spawn().expect("it runs");
+    let mut lines = BufReader::new(member.stderr.take().expect("it is piped")).lines().map_while(Result::ok);
+    let has_started = lines.any(|line| line.contains("started") && line.contains("ports"));
+    member.kill().and_then(|()| member.wait()).expect("it ends");
+    has_started
+}
+
+fn segments(data: &Path) -> impl Iterator<Item = std::path::PathBuf> {
+    let files = fs::read_dir(data.join("log")).expect("a folder").map(|entry| entry.expect("a file").path());
+    files.filter(|file| !file.ends_with("identity") && !file.ends_with("lock"))
+}
+
+#[test]
+fn preflight_refuses_the_folders_that_serve_refuses() {
+    type Change = fn(&Path) -> std::io::Result<()>;
+    // Whether the member has used its log before it is killed depends on the machine.
+    let cases: [(&str, Option<bool>, Change); 10] = [
+        ("unchanged", Some(true), |_| Ok(())),
+        ("fenced", Some(false), |data| fs::write(data.join("fenced"), "\"m2\"")),
+        ("another cluster", Some(false), |data| {
+            let file = data.with_file_name("m1.toml");
+            fs::write(&file, fs::read_to_string(&file)?.replace("ensemble = \"e\"", "ensemble = \"f\""))
+        }),
+        ("empty identity", Some(false), |data| fs::write(data.join("log/identity"), "")),
+        ("no identity", None, |data| fs::remove_file(data.join("log/identity"))),
+        ("no log files", Some(false), |data| segments(data).try_for_each(fs::remove_file)),
+        ("overwritten log files", Some(false), |data| segments(data).try_for_each(|file| fs::write(file, [7; 8192]))),
+        ("foreign files", Some(false), |data| {
+            fs::remove_dir_all(data)?;
+            fs::create_dir_all(data.join("log"))?;
+            fs::write(data.join("log/notes.txt"), "")
+        }),
+        ("only snapshots", Some(false), |data| {
+            fs::remove_dir_all(data.join("log"))?;
+            fs::write(data.join("snapshots/snapshot-1"), "")
+        }),
+        ("an interrupted recovery", Some(false), |data| {
+            fs::create_dir(node::unfinished_recovery(data))?;
+            fs::rename(data.join("log"), node::unfinished_recovery(data).join("log"))
+        }),
+    ];
+    for (case, expected, change) in cases {
+        let folder = tempfile::tempdir().expect("a folder");
+        let limits = "[limits]\nmemory_bytes = \"256MiB\"\nreserve_segments = 0\n";
+        configure(folder.path(), &(member(1, &free_address(), &free_address(), &free_address()) + limits));
+        assert!(starts(folder.path()), "{case}");
+        change(&folder.path().join("data")).expect(case);
+
+        let told = preflight(folder.path(), "true", &OF_THE_MACHINE, &[]);
+        let has_started = starts(folder.path());
+        assert_eq!(has_started, expected.unwrap_or(has_started), "{case}");
+        let findings = String::from_utf8_lossy(&told.stdout);
+        // A stalled machine skips the check.
+        let is_skipped = findings.contains("no result within");
+        assert!(is_skipped || told.status.success() == has_started, "{case}: {findings}");
+    }
 }

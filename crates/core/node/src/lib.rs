@@ -71,8 +71,8 @@ pub use port::BoundPort;
 pub use questions::{Answers, QUESTION_BYTES_MAX};
 pub use restart::Unconfirmed;
 pub use shell::{
-    Fatal, RecoveryError, Running, StartError, forbid_large_pages, lower_priority, resident_bytes, start, start_with,
-    use_small_pages,
+    Fatal, RecoveryError, Running, StartError, check_data_folder, forbid_large_pages, lower_priority, resident_bytes,
+    start, start_with, use_small_pages,
 };
 // The parts of the shell without threads. The simulator runs them on disks in memory, and backups use them too.
 pub use shell::{

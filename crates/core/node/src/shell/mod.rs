@@ -48,6 +48,7 @@ use self::log::reader::LogReader;
 pub use self::log::writer::LogWriter;
 use self::peers::snapshot_sender::SnapshotSender;
 use self::peers::transport::Transport;
+pub use self::recovery::dry_run::check_data_folder;
 pub use self::recovery::error::RecoveryError;
 pub(crate) use self::recovery::folder_lock::once_unlocked;
 pub use self::recovery::log_repair::Promises;

@@ -21,6 +21,7 @@
 //! 51 to 69, and marks the entries up to 100 as missing. The old segments keep 71 to 100. The member fetches entry 70
 //! from a peer, and does not campaign before its log is complete. A member without peers refuses to start.
 
+pub(super) mod dry_run;
 pub(super) mod error;
 pub(super) mod folder_lock;
 pub(super) mod log_repair;
@@ -68,9 +69,20 @@ pub struct Recovery<S: Storage> {
     pub findings: Vec<String>,
 }
 
-/// Whether `recover-majority` has moved the old log away, but has not installed the new one.
-fn is_half_done(data: &Path) -> bool {
-    !data.join(LOG_FOLDER).exists() && unfinished_recovery(data).join(LOG_FOLDER).exists()
+/// Fails if `recover-majority` has moved the old log away, but has not installed the new one.
+fn check_founded(data: &Path) -> Result<(), RecoveryError> {
+    if !data.join(LOG_FOLDER).exists() && unfinished_recovery(data).join(LOG_FOLDER).exists() {
+        return Err(RecoveryError::HalfFounded { folder: data.to_owned() });
+    }
+    Ok(())
+}
+
+/// Whether a log with this error may be replaced by its intact records.
+fn is_damage(error: &IdentityError) -> bool {
+    matches!(
+        error,
+        IdentityError::Log(OpenError::Damaged { .. } | OpenError::MissingSegment { .. } | OpenError::NotOurs { .. })
+    )
 }
 
 /// Opens the folders of a member and reads them.
@@ -80,9 +92,7 @@ pub(super) fn recover(
     protocols: &[Arc<dyn Protocol>],
     salt: u32,
 ) -> Result<Recovery<Folder>, RecoveryError> {
-    if is_half_done(&options.data) {
-        return Err(RecoveryError::HalfFounded { folder: options.data.clone() });
-    }
+    check_founded(&options.data)?;
     let log = Folder::open(&options.data.join(LOG_FOLDER))?;
     let snapshots = once_unlocked(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
     recover_from(log, snapshots, options, name, protocols, salt)
@@ -105,11 +115,8 @@ pub fn recover_from<S: Storage>(
 ) -> Result<Recovery<S>, RecoveryError> {
     let folder = options.data.join(LOG_FOLDER);
     let specs: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
-    let segment_size = options.limits.segment_bytes;
-    let reserve = options.limits.reserve_segments;
-    let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
-    let start = Start { folder: &folder, options, name, log_options };
-    start.check_log_exists(&mut log, &mut snapshots)?;
+    let start = Start::new(&folder, options, name, salt);
+    start.check_log_exists(Some(&mut log), &mut snapshots)?;
     let opened = start.open(log);
     if let Err(LogRefused { error, storage: None }) = opened {
         return Err(start.refused(error));
@@ -184,7 +191,14 @@ struct Start<'a> {
     log_options: log::LogOptions,
 }
 
-impl Start<'_> {
+impl<'a> Start<'a> {
+    fn new(folder: &'a Path, options: &'a Options, name: &'a str, salt: u32) -> Start<'a> {
+        let segment_size = options.limits.segment_bytes;
+        let reserve = options.limits.reserve_segments;
+        let log_options = log::LogOptions { segment_size, reserve, salt, ..log::LogOptions::default() };
+        Start { folder, options, name, log_options }
+    }
+
     fn open<S: Storage>(&self, log: S) -> Result<log::Opened<S>, LogRefused<S>> {
         let Options { ensemble, id, .. } = self.options;
         let identity = Identity { ensemble: ensemble.clone(), member: id.0, name: self.name.into() };
@@ -192,12 +206,12 @@ impl Start<'_> {
     }
 
     /// Refuses snapshots without a log and an identity file. Such a folder would count as new, and serve old data.
-    fn check_log_exists<S: Storage>(&self, log: &mut S, snapshots: &mut S) -> Result<(), RecoveryError> {
+    fn check_log_exists<S: Storage>(&self, log: Option<&mut S>, snapshots: &mut S) -> Result<(), RecoveryError> {
         let folder = self.options.data.join(SNAPSHOT_FOLDER);
         let names = snapshots.list().map_err(|source| RecoveryError::Snapshots { folder, source })?;
         let is_lost =
             |log: &mut S| matches!(read_identity(log), Ok(None)) && matches!(log::verify(log), Err(OpenError::Lost));
-        if names.iter().any(|name| needs_log(name)) && is_lost(log) {
+        if names.iter().any(|name| needs_log(name)) && log.is_none_or(is_lost) {
             return Err(self.refused(OpenError::Lost.into()));
         }
         Ok(())
@@ -239,14 +253,11 @@ impl Start<'_> {
         found: &mut Option<String>,
     ) -> Result<log::Opened<S>, RecoveryError> {
         let LogRefused { error, storage: Some(storage) } = refused else { return Err(self.refused(refused.error)) };
-        let IdentityError::Log(
-            damage @ (OpenError::Damaged { .. } | OpenError::MissingSegment { .. } | OpenError::NotOurs { .. }),
-        ) = error
-        else {
+        if !is_damage(&error) {
             return Err(self.refused(error));
-        };
+        }
         self.check_read(snapshots)?;
-        self.replace_log(storage, found.insert(damage.to_string()), newest)
+        self.replace_log(storage, found.insert(error.to_string()), newest)
     }
 
     fn replace_log<S: Storage>(
