@@ -10,8 +10,8 @@ use state::State;
 
 use crate::browser::SentinelBrowser;
 use crate::browser::labels::{
-    DOWN_REPLICAS, FOLLOWING_SETS, HELD_SERVERS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS, SETS_WITHOUT_MASTER,
-    SETS_WITHOUT_REPLICA, UNHEARD_SETS, UNMONITORED_SETS, UNSAVED_ROLES,
+    DOWN_REPLICAS, FOLLOWING_SETS, FULL_SETS, HELD_SERVERS, LAGGING_REPLICAS, SECOND_MASTERS, SERVER_ERRORS,
+    SETS_WITHOUT_MASTER, SETS_WITHOUT_REPLICA, UNHEARD_SETS, UNSAVED_ROLES,
 };
 use crate::controller::{Mode, Server, Topology};
 use crate::driver::SetObservations;
@@ -34,6 +34,7 @@ impl ProtocolView for Shared {
         let mut replicas = 0;
         let mut errors = SERVER_ERRORS.warning().local();
         let mut unheard = UNHEARD_SETS.warning().local();
+        let mut full = FULL_SETS.warning().local();
         for (name, ReplicaSet { topology, .. }) in sets(&view, &[]) {
             replicas += topology.replicas.len();
             for (problem, _) in problems.iter_mut().zip(problems_of(&topology)).filter(|(_, is_open)| *is_open) {
@@ -52,14 +53,15 @@ impl ProtocolView for Shared {
             if observed.second_master.is_some() {
                 second_masters.add(|| name.clone());
             }
+            if observed.has_unmonitored_replica {
+                full.add(|| name.clone());
+            }
             if has_errors(&topology, &observed) {
                 errors.add(|| name);
             }
         }
-        let unmonitored = if self.unmonitored().is_some() { view.len(SETS) as u64 } else { 0 };
         let figures = Summary::default().figure("sets", view.len(SETS)).figure("replicas", replicas);
-        let figures = figures.problem(UNMONITORED_SETS.critical().of_cluster().with_count(unmonitored));
-        problems.into_iter().chain([held, second_masters, errors, unheard]).fold(figures, Summary::problem)
+        problems.into_iter().chain([held, second_masters, errors, unheard, full]).fold(figures, Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

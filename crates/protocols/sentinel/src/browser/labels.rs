@@ -36,9 +36,10 @@ frontend::labels! {
             "无法发现运行中 Sentinel 的主从组";
             advice: "Read the error in conclave why. Allow +subscribe and &__sentinel__:hello in the ACL of the servers.",
                 "请在 conclave why 中查看错误，并在服务器的 ACL 中允许 +subscribe 和 &__sentinel__:hello。";
-        UNMONITORED_SETS = "unmonitored_sets": "replica sets that the leader does not monitor", "Leader 未监控的主从组";
-            advice: "The leader has no members.sentinel, so no failover happens. Give each voter that address.",
-                "Leader 没有配置 members.sentinel，因此不会发生故障转移。请为每个有投票权的节点配置该地址。";
+        FULL_SETS = "sets_at_replica_limit": "replica sets with more replicas than sentinel.replicas",
+            "从节点数量超过 sentinel.replicas 的主从组";
+            advice: "The further replicas are not monitored. Raise sentinel.replicas on all members.",
+                "多出的从节点不会被监控。请在所有节点上调高 sentinel.replicas。";
     }
     fields {
         auth_user: "ACL user", "ACL 用户";

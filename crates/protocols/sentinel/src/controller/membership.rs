@@ -36,6 +36,11 @@ impl Controller {
         addresses.chain(self.announced_newcomer()).filter(|address| address.port != 0).cloned().collect()
     }
 
+    /// Whether the master has more replicas than the row may hold.
+    pub(crate) fn has_unmonitored_replica(&self) -> bool {
+        self.listed_replicas().count() > self.options().replicas_max
+    }
+
     /// The replicas in the master's last answer, and whether each is online. The list still counts after the master's death.
     pub(super) fn listed_replicas(&self) -> impl Iterator<Item = (&Address, bool)> {
         let master = &self.topology().master;

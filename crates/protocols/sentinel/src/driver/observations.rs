@@ -27,6 +27,8 @@ pub(crate) struct SetObservations {
     pub(crate) obstacle: Option<String>,
     /// A server that should be held, and still takes writes.
     pub(crate) second_master: Option<Address>,
+    /// The master has more replicas than `sentinel.replicas`.
+    pub(crate) has_unmonitored_replica: bool,
     /// The silent servers that the controller needs.
     pub(super) unreached: Vec<Address>,
 }

@@ -170,6 +170,7 @@ impl SetDriver {
         let mut observations = self.observations.lock();
         observations.obstacle = self.controller.obstacle().map(str::to_owned);
         observations.second_master = self.controller.second_master().cloned();
+        observations.has_unmonitored_replica = self.controller.has_unmonitored_replica();
         observations.unreached = self.controller.unreached();
     }
 

@@ -147,10 +147,6 @@ impl Shared {
                 "ERR the set {name} is reserved: use another name, or change sentinel.lock_set"
             ));
         }
-        // The failover would wait in the row, and begin at some later change of leader.
-        if let Some(cause) = self.unmonitored().filter(|_| matches!(kind, Kind::Failover(()) | Kind::Keep(_))) {
-            return Value::error(format!("ERR no failover can happen, because {cause}"));
-        }
         // A repetition does no harm, so the connection can stay after an unknown outcome.
         let reply = submit(&client.member, name, kind).await;
         self.settle(&client.member.view()).await;

@@ -91,14 +91,6 @@ impl Shared {
     fn peers(&self) -> Vec<Peer> {
         members::peers(self.member.view().members.ensemble_id, &self.member.status())
     }
-
-    /// The cause and its remedy, if the leader runs no controllers.
-    pub(crate) fn unmonitored(&self) -> Option<String> {
-        let status = self.member.status();
-        let leader = status.members.iter().find(|member| Some(member.id) == status.leader)?;
-        let has_port = leader.client.contains_key(PROTOCOL_NAME);
-        (!has_port).then(|| format!("the leader {} has no members.sentinel. Give each voter that address", leader.name))
-    }
 }
 
 /// Has the leader decide a request about a set. A refusal is a [`Value::Error`].

@@ -94,9 +94,7 @@ impl Snapshot<'_> {
     /// A failover needs the quorum of the ensemble, whatever the set's option says.
     pub(super) fn quorum(&self) -> Value {
         let usable = 1 + self.shared.peers().iter().filter(|peer| peer.is_connected).count();
-        if let Some(cause) = self.shared.unmonitored() {
-            Value::error(format!("NOQUORUM {usable} usable Sentinels. No failover can happen, because {cause}"))
-        } else if self.is_confirmed {
+        if self.is_confirmed {
             Value::simple(format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached"))
         } else {
             Value::error(format!(

@@ -173,18 +173,17 @@ async fn a_new_member_is_announced_as_a_sentinel() {
 }
 
 #[tokio::test]
-async fn a_leader_without_the_port_is_a_critical_problem_and_fails_the_check_of_the_quorum() {
-    let member = Member::unlisted().await;
-    assert_eq!(member.view.summary().problems, []);
-    member.add_set("m").await;
-    let mut client = member.client().await;
-    let cause = "failover can happen, because the leader m1 has no members.sentinel";
-    client.refused("SENTINEL CKQUORUM m", &format!("NOQUORUM 1 usable Sentinels. No {cause}")).await;
-    client.refused("SENTINEL FAILOVER m", &format!("ERR no {cause}")).await;
-    let problems = member.view.summary().problems;
-    assert_eq!(problems.iter().map(|open| &open.kind[..]).collect::<Vec<_>>(), ["unmonitored_sets"]);
-    assert!(problems[0].is_of_cluster);
-    member.stop().await;
+async fn a_leader_without_the_port_is_no_problem_because_a_follower_monitors() {
+    let members = Member::first_unlisted().await;
+    lead(&members, &members[0]).await;
+    members[1].add_set("m").await;
+    let mut client = members[1].client().await;
+    eventually("the check of the quorum passes", async || !client.call("SENTINEL CKQUORUM m").await.is_error()).await;
+    let problems = members[1].view.summary().problems;
+    assert!(problems.iter().all(|problem| !problem.is_of_cluster), "{problems:?}");
+    for member in members {
+        member.stop().await;
+    }
 }
 
 /// After a failover, each new connection of redis-py asks for all sets.

@@ -25,11 +25,11 @@ impl Member {
         Member::new(cluster(1, &[]).limits(Limits { client_memory_bytes, ..patient_limits() }).start_one().await)
     }
 
-    /// A leader that has no `sentinel` address in the list of members.
-    pub(crate) async fn unlisted() -> Member {
-        let mut cluster = cluster(1, &[]);
+    /// Two members, of which only the second has a `sentinel` address in the list of members.
+    pub(crate) async fn first_unlisted() -> [Member; 2] {
+        let mut cluster = cluster(2, &[]);
         cluster.advertise(0, "sentinel", None);
-        Member::new(cluster.start_one().await)
+        cluster.start_array().await.map(Member::new)
     }
 
     /// Members that are connected with each other. Each one for which `has_locks` is true has a `redis` address.

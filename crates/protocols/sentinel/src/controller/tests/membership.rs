@@ -24,6 +24,7 @@ fn a_full_set_takes_a_new_replica_only_for_a_dead_one() {
     world.servers.push(Model::new("new", Some(address(0))));
     world.run(seconds(6));
     assert!(world.row.replica(&address(3)).is_none());
+    assert!(world.leaders[0].controller.has_unmonitored_replica());
     world.kill(1);
     world.until(seconds(2), |world| world.row.replica(&address(3)).is_some());
     assert_eq!(world.row.replicas.len(), 2);
