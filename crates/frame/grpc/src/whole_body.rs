@@ -49,6 +49,7 @@ pub async fn read_body(
     }
     let BodyLimits { section, receive_timeout, .. } = limits;
     timeout(receive_timeout, collect(body, account, limits)).await.unwrap_or_else(|_| {
+        account.note_limit(&format!("{section}.receive_timeout"));
         Err(BodyError::Incomplete(format!(
             "the request's body is incomplete after {section}.receive_timeout = {receive_timeout:?}: send it again"
         )))

@@ -93,6 +93,7 @@ impl<H: Handler> Task<H> {
             let overdue =
                 self.unary_requests.iter().filter(|(_, pending)| is_overdue(pending.tick)).map(|(stream, _)| *stream);
             for stream in overdue.collect::<Vec<_>>() {
+                self.account.note_limit(&format!("{section}.receive_timeout"));
                 self.refuse(stream, self.server.settings.incomplete.clone());
             }
         }

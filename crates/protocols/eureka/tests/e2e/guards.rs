@@ -129,6 +129,12 @@ async fn an_idle_connection_outlives_a_half_sent_request() {
     }
     let answers = until_closed(&mut idle, "GET / HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n").await;
     assert_eq!(answers.matches("HTTP/1.1 200").count(), 2, "{answers}");
+
+    let is_noted = async || {
+        until_closed(&mut connect(&member).await, half).await;
+        member.handle().limit_refusals().iter().any(|refusal| refusal.limit == "eureka.receive_timeout")
+    };
+    crate::eventually("the refusal is noted", is_noted).await;
 }
 
 #[tokio::test]

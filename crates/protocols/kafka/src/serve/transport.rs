@@ -82,7 +82,12 @@ impl Transport {
             }
             Ok(())
         };
-        within(time_limit, client, "request", rest).await?;
+        let received = within(time_limit, client, "request", rest).await;
+        // Without a known key, the bytes may be those of a port scanner.
+        if key.is_some() {
+            self.note_timeout(&received);
+        }
+        received?;
         Ok(Some(Received { key, bytes: bytes.into(), held }))
     }
 
@@ -94,7 +99,15 @@ impl Transport {
             socket.write_all_buf(&mut Buf::chain(&length[..], answer)).await?;
             socket.flush().await
         };
-        within(self.time_limit, self.client, "answer", sent).await
+        let sent = within(self.time_limit, self.client, "answer", sent).await;
+        self.note_timeout(&sent);
+        sent
+    }
+
+    fn note_timeout(&self, transfer: &io::Result<()>) {
+        if transfer.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
+            self.socket.get_ref().meter.note_limit("kafka.receive_timeout");
+        }
     }
 }
 

@@ -46,7 +46,13 @@ async fn a_half_sent_request_ends_its_connection() {
     for bytes in [1, 5, 8] {
         let mut socket = half_sent(&member, bytes).await;
         assert_eq!(within(socket.read(&mut [0])).await.unwrap(), 0);
+        assert!(bytes == 8 || member.running.handle().limit_refusals().is_empty(), "a port scanner counts");
     }
+    let is_noted = async || {
+        within(half_sent(&member, 8).await.read(&mut [0])).await.unwrap();
+        member.running.handle().limit_refusals().iter().any(|refusal| refusal.limit == "kafka.receive_timeout")
+    };
+    test_kit::eventually("the refusal is noted", is_noted).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

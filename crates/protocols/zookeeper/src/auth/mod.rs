@@ -29,7 +29,7 @@ const AUTH: &str = "auth";
 const ANYONE: &str = "anyone";
 
 /// The most that one access list may take. One short line of it can stand for many identities.
-const LIST_BYTES_MAX: usize = 1024 * 1024;
+pub(crate) const LIST_BYTES_MAX: usize = 1024 * 1024;
 
 /// The most that the identities of one connection may take: each of its requests carries them to the leader.
 pub(crate) const IDENTITIES_BYTES_MAX: usize = 16 * 1024;

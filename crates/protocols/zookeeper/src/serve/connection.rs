@@ -61,8 +61,9 @@ async fn serve_socket(
     let frame = match first_request {
         Ok(FirstRequest::Connect(frame)) => frame,
         Ok(FirstRequest::Word(word, argument)) => {
-            let report =
-                large::report(&shared, words::is_large(word), move |shared| words::report(shared, word, argument));
+            let meter = Arc::clone(&registration.client_info.meter);
+            let write = move |shared: &Shared| words::report(shared, &meter, word, argument);
+            let report = large::report(&shared, words::is_large(word), write);
             let sent = async { writer.write_all(&report.await.unwrap_or_default()).await };
             if tokio::time::timeout(shared.options.client_deadline_max(), sent).await.is_err() {
                 return info!(%peer, "connection closed: the answer to a four-letter word timed out");

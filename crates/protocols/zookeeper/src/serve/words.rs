@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
-use node::MemberRole;
+use node::{MemberRole, Meter};
 
 use super::disk::{Sizes, sizes};
 use super::shared::{ClientInfo, Shared};
@@ -66,7 +66,7 @@ pub(crate) fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
 }
 
 /// The report for a word. `mask` is what followed [`SET_MASK`].
-pub(super) fn report(shared: &Shared, word: [u8; 4], mask: u64) -> String {
+pub(super) fn report(shared: &Shared, meter: &Meter, word: [u8; 4], mask: u64) -> String {
     let word = String::from_utf8_lossy(&word);
     if !is_allowed(&shared.options, &word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
@@ -101,7 +101,7 @@ pub(super) fn report(shared: &Shared, word: [u8; 4], mask: u64) -> String {
             "Server stats reset.\n".to_owned()
         }
         "dirs" => directories(shared),
-        "dump" => dump(shared),
+        "dump" => dump(shared, meter),
         "hash" => {
             let (_, hash) = shared.handle.status().hash_at;
             format!("{:x}: {hash:032x}\n", shared.handle.view().revision())
@@ -344,10 +344,13 @@ pub(super) fn session_dump(shared: &Shared) -> Result<SessionDump, String> {
 }
 
 /// Deadlines are in the leader's memory alone, so sessions stand here by their timeouts.
-fn dump(shared: &Shared) -> String {
+fn dump(shared: &Shared, meter: &Meter) -> String {
     let SessionDump { timeouts, ephemerals } = match session_dump(shared) {
         Ok(session_dump) => session_dump,
-        Err(error) => return error + "\n",
+        Err(error) => {
+            meter.note_limit("zookeeper.keeper_answer_bytes");
+            return error + "\n";
+        }
     };
     let mut text = format!("SessionTracker dump:\nGlobal Sessions({}):\n", timeouts.len());
     for (session, timeout) in &timeouts {

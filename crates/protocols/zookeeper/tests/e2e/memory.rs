@@ -156,18 +156,23 @@ async fn clients_that_hold_memory_and_give_signs_of_life_meet_a_deadline() {
     put(&mut member.client_at_once(40_000).await, "/n", 1_000_000).await;
     let request = |opcode: i32, body: &[u8]| buffer(&[&[0; 4], &opcode.to_be_bytes(), body].concat());
     let half_sent = request(SET_DATA, &set_data("/n", &vec![7; 1_000_000]))[..1000].to_vec();
-    for first in [half_sent, request(GET_DATA, &with_watch("/n", false)).repeat(200)] {
-        let mut socket = member.client_at_once(400).await.raw.socket;
-        let mut sent = socket.write_all(&first).await;
-        let mut pings = 0;
-        while sent.is_ok() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            pings += 1;
-            assert!(pings < 3000, "the connection is still open");
-            sent = socket.write_all(&request(PING, &[])).await;
+    // After a stall of the machine, the expiry of a session may come first.
+    let is_noted = async || {
+        for first in [half_sent.clone(), request(GET_DATA, &with_watch("/n", false)).repeat(200)] {
+            let mut socket = member.client_at_once(400).await.raw.socket;
+            let mut sent = socket.write_all(&first).await;
+            let mut pings = 0;
+            while sent.is_ok() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                pings += 1;
+                assert!(pings < 3000, "the connection is still open");
+                sent = socket.write_all(&request(PING, &[])).await;
+            }
+            eventually("the memory is released", async || charged(&member) == 0).await;
         }
-        eventually("the memory is released", async || charged(&member) == 0).await;
-    }
+        member.running.handle().limit_refusals().iter().any(|refusal| refusal.limit == "zookeeper.receive_timeout")
+    };
+    eventually("the refusal is noted", is_noted).await;
 }
 
 #[tokio::test]
@@ -198,6 +203,7 @@ async fn a_report_that_grows_with_the_state_has_a_limit() {
     let refusal = "too many ephemeral nodes to show: zookeeper.keeper_answer_bytes = 1024";
     assert_eq!(String::from_utf8(raw.rest().await).unwrap().trim(), refusal);
     assert_eq!(member.reports.answer("dump").unwrap()["error"], refusal);
+    assert_eq!(member.running.handle().limit_refusals()[0].limit, "zookeeper.keeper_answer_bytes");
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Client {
         {
             crate::serve::audit::end(std::mem::take(audit), self, *opcode, pending.operation(), decided);
         }
-        let QueuedRequest { xid, state, .. } = waiting;
+        let QueuedRequest { xid, weight, state, .. } = waiting;
         match (state, answer) {
             (Stage::Decided { opcode, namespace, .. }, Answer::Decided(Ok(reply))) => {
                 let (code, zxid, body) = CommandReply::parts(&reply.bytes).expect("the leader answers with a decision");
@@ -38,6 +38,10 @@ impl Client {
                 // A failed operation has its code in the body, so this code in the header stands for the limit of work.
                 if opcode == OpCode::Multi && code == Code::BadArguments.number() {
                     self.client_info().meter.note_limit("the fixed limit of work in one transaction");
+                }
+                // The leader has one code for all faults of an ACL.
+                if code == Code::InvalidAcl.number() && weight > crate::auth::LIST_BYTES_MAX {
+                    self.client_info().meter.note_limit("the fixed limit of 1 MiB for an ACL");
                 }
                 self.tell_decision(opcode, ReplyHeader { xid, zxid, code }, body).await;
             }

@@ -166,9 +166,9 @@ impl Client {
         let memory_limit = 2 * options.client_deadline_max();
         if let Some(reason) = self.delays.check(stalls, self.heartbeat.pause(), client_limit, memory_limit) {
             info!(session = %self.binding.session, peer = %self.client_info().peer, "connection closed: {reason}");
-            if self.delays.memory > memory_limit {
-                self.client_info().meter.note_limit("limits.client_memory_bytes");
-            }
+            let lacks_memory = self.delays.memory > memory_limit;
+            let limit = if lacks_memory { "limits.client_memory_bytes" } else { "zookeeper.receive_timeout" };
+            self.client_info().meter.note_limit(limit);
             return self.close(reason);
         }
         if stalls.output {

@@ -28,7 +28,7 @@ const OPERATION_BYTES_MIN: usize = 18;
 pub(super) struct QueuedRequest {
     pub(super) xid: i32,
     /// Bytes it came in.
-    weight: usize,
+    pub(super) weight: usize,
     /// Changes that it may bring its own client's mailbox.
     changes: usize,
     pub(super) since: Instant,
