@@ -342,6 +342,7 @@ fn host_options(configuration: &Arc<Configuration>, stop: &admin::StopState) -> 
         learner_limit: configuration.limits.learners,
         backup: configuration.backup_options(),
         template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),
+        settings: Some(Arc::clone(configuration) as Arc<dyn admin::Settings>),
         stop: stop.clone(),
     }
 }

@@ -40,12 +40,18 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let mut answers = ask_all(arguments.cluster.find().await?, credentials.as_ref()).await?;
     overview::check_one_ensemble(&answers)?;
     answers.extend(ask_all(overview::unasked(&answers), credentials.as_ref()).await?);
-    let Some(overview) = Overview::of(&answers, FRONT_ENDS) else {
+    let Some(mut overview) = Overview::of(&answers, FRONT_ENDS) else {
         let reasons: Vec<&str> =
             answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
         bail!("no member reachable:\n{}", reasons.join("\n"));
     };
     if arguments.json {
+        for row in &mut overview.members {
+            let answer = answers.iter().find(|answer| answer.source.name == row.name && answer.view.is_ok());
+            if let Some(answer) = answer {
+                row.settings = settings(&answer.source, credentials.as_ref()).await;
+            }
+        }
         terminal::print_line(&serde_json::to_string(&overview)?);
     } else {
         terminal::print(&text::screen(&overview, Style::for_output()));
@@ -77,7 +83,6 @@ async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
         && view.as_ref().is_ok_and(|view| view.problems.iter().all(|problem| problem.kind != LOGIN_FAILED));
     if let Some(host) = report.as_mut().ok().and_then(|report| report.host.as_mut())
         && is_logged_in
-        && !host.account_checksums.is_empty()
     {
         let page = get_json_slow(&source.admin, source.authentication(credentials.as_ref()), "/accounts/checksums");
         // An older version lacks the page.
@@ -88,6 +93,12 @@ async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
         source.name.clone_from(&report.name);
     }
     Answer { source, report, view }
+}
+
+/// `None` for a monitor, and for a member of an older version.
+async fn settings(source: &Source, credentials: Option<&Credentials>) -> Option<BTreeMap<String, String>> {
+    let page = get_json_slow(&source.admin, source.authentication(credentials), "/settings").await;
+    page.ok().filter(|settings: &BTreeMap<String, String>| !settings.is_empty())
 }
 
 /// If the credentials do not work, the view of an anonymous client still has all problems, and gets one more.

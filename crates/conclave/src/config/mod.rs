@@ -6,6 +6,7 @@
 mod access;
 mod advice;
 mod file;
+mod in_force;
 mod inheritance;
 pub(crate) mod init;
 mod keys;

@@ -203,6 +203,32 @@ fn accounts_and_cas_that_differ_are_a_problem_and_own_certificates_are_not() {
 }
 
 #[test]
+fn settings_are_compared_between_the_members_of_one_version() {
+    let member = |id: u64, version: &str, keys: &[&str]| {
+        let setting_checksums = Some(keys.iter().map(|key| ((*key).to_owned(), "A".to_owned())).collect());
+        let host = Some(admin::HostReport { setting_checksums, ..admin::HostReport::default() });
+        let report = Ok(Report { host, version: version.to_owned(), ..report(id, &[1, 2, 3]) });
+        Answer { report, ..older(id, &[1, 2, 3]) }
+    };
+    let with_third = |third| screen(&[member(1, "0.1.0", &["a.key"]), member(2, "0.1.0", &["a.key"]), third]);
+    let shown = with_third(member(3, "0.1.0", &[]));
+    assert!(shown.contains("settings that differ between members: 1 (a.key: m1 = m2 ≠ m3)"), "{shown}");
+    for third in [member(3, "0.1.0", &["a.key"]), member(3, "0.2.0", &["b.key"]), older(3, &[1, 2, 3])] {
+        let shown = with_third(third);
+        assert!(shown.contains("No open problems"), "{shown}");
+    }
+}
+
+#[test]
+fn a_disk_without_room_for_two_log_files_and_snapshots_is_a_problem() {
+    for (free, is_problem) in [(5071, true), (5072, false)] {
+        let host = admin::HostReport { disk_free_bytes: Some(free), segment_bytes: Some(1000), ..Default::default() };
+        let problems = member_problems(&Report { host: Some(host), ..report(1, &[1, 2, 3]) });
+        assert_eq!(problems.iter().any(|problem| problem.kind == "disk_nearly_full"), is_problem, "{free}");
+    }
+}
+
+#[test]
 fn a_cause_in_words_gets_no_advice_to_ask_why() {
     let mut problem =
         Problem { lists_causes: true, ..Problem::warning("refused", "refused logins", "Check the keys.") };

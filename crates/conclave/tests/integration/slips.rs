@@ -143,7 +143,7 @@ fn required_files() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 #[test]
-fn open_steps_are_a_problem_without_a_metric_or_an_exit_code() {
+fn open_steps_are_a_problem_with_a_metric_and_without_an_exit_code() {
     let member = SecureMember::start();
     let status = member.wait_for_status(&["has all rights: 2 (etcd, zookeeper)", "Set an ACL"]);
     assert!(!status.contains("No open problems"), "{status}");
@@ -154,7 +154,7 @@ fn open_steps_are_a_problem_without_a_metric_or_an_exit_code() {
         (!has_missed).then_some(ended)
     });
     assert!(ended.status.success(), "{ended:?}");
-    assert!(!http_request(member.address("admin"), "GET /metrics", "").unwrap().contains("open_steps"));
+    assert!(http_request(member.address("admin"), "GET /metrics", "").unwrap().contains("open_steps"));
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn expired_certificates_are_named_and_a_replaced_ca_admits_nobody() {
     let expired = parameters.self_signed(&key).unwrap().pem();
     member.write("etcd-ca.pem", &expired);
     member.wait_for_status(&[
-        "have expired or expire soon: 1 (etcd.tls_client_authorities)",
+        "critical  certificates that have expired: 1 (etcd.tls_client_authorities)",
         "CERTIFICATE IN USE",
         "2001-01-01",
     ]);

@@ -1,4 +1,4 @@
-//! The certificates and accounts that members have in use, and the problems of those that expire or differ. Knows no HTTP.
+//! The certificates that members have in use, and the problems of those that expire. Knows no HTTP.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,6 +34,9 @@ impl CertificateFile {
         if is_expiring(&period, now / 1000) {
             host.expiring_certificates.push(self.key.clone());
         }
+        if period.end_seconds < now / 1000 {
+            host.expired_certificates.push(self.key.clone());
+        }
     }
 }
 
@@ -43,13 +46,18 @@ fn is_expiring(period: &ValidityPeriod, now_seconds: u64) -> bool {
     period.end_seconds.saturating_sub(now_seconds) <= WARNING_SECONDS.min(lifetime / 10)
 }
 
-pub(crate) fn expiring(report: &Report) -> Problem {
-    let text = "certificates that have expired or expire soon";
-    let mut problem = Problem::warning("certificates_expiring", text, "Renew them: see docs/certificates.md.");
-    for key in report.host.iter().flat_map(|host| &host.expiring_certificates) {
-        problem.add(|| key.clone());
+/// The problems of the certificates that have expired, and of those that expire soon.
+pub(crate) fn expiry(report: &Report) -> [Problem; 2] {
+    let advice = "Renew them: see docs/certificates.md.";
+    let mut expired = Problem::critical("certificates_expired", "certificates that have expired", advice);
+    let mut expiring = Problem::warning("certificates_expiring", "certificates that expire soon", advice);
+    if let Some(host) = &report.host {
+        for key in &host.expiring_certificates {
+            let problem = if host.expired_certificates.contains(key) { &mut expired } else { &mut expiring };
+            problem.add(|| key.clone());
+        }
     }
-    problem.local()
+    [expired.local(), expiring.local()]
 }
 
 /// Open connections between members stay, so a wrong certificate or CA would show only at the next restart.
@@ -99,33 +107,6 @@ pub(crate) fn rows(reports: &[&Report]) -> Vec<CertificateRow> {
     }
     rows.sort_by(|one, other| one.key.cmp(&other.key));
     rows
-}
-
-/// The problem of CAs and accounts that are not the same on all members: a revoked client still gets in through one of them.
-pub(crate) fn differences(reports: &[&Report]) -> Option<Problem> {
-    let mut groups = BTreeMap::<&str, BTreeMap<&str, Vec<&str>>>::new();
-    for (name, host) in hosts(reports) {
-        let authorities = host.certificate_fingerprints.iter().filter(|(key, _)| admits_clients(key));
-        for (key, content) in authorities.chain(&host.account_checksums) {
-            groups.entry(key).or_default().entry(content).or_default().push(name);
-        }
-    }
-    let mut problem = Problem::warning(
-        "access_files_differ",
-        "files of accounts or CAs that differ between members",
-        "Copy the right file to all members. A removed account or CA still works at each member that has it.",
-    );
-    for (key, by_content) in groups.iter().filter(|(_, by_content)| by_content.len() > 1) {
-        let mut members: Vec<String> = by_content.values().map(|names| names.join(" = ")).collect();
-        members.sort();
-        problem.add(|| format!("{key}: {}", members.join(" ≠ ")));
-    }
-    (problem.count > 0).then_some(problem)
-}
-
-/// The CAs of outgoing connections are often those of the operating system, and may differ.
-fn admits_clients(key: &str) -> bool {
-    key.ends_with("client_authorities") || key == "peers.tls_authorities"
 }
 
 fn hosts<'a>(reports: &[&'a Report]) -> BTreeMap<&'a str, &'a HostReport> {

@@ -34,6 +34,14 @@ impl MemoryReport {
     }
 }
 
+/// Whether the free space is less than twice the need of the next log file and the next snapshot.
+pub(crate) fn is_nearly_full(report: &Report) -> bool {
+    let Some(host) = &report.host else { return false };
+    let Some((free, segment)) = host.disk_free_bytes.zip(host.segment_bytes) else { return false };
+    let parts = report.protocol_history_bytes.values().copied().chain([report.state_bytes, segment]);
+    free / 2 < parts.fold(0, u64::saturating_add)
+}
+
 /// The advice for a full disk, with what takes the room.
 pub(crate) fn disk_advice(report: &Report) -> String {
     let Some(disk) = report.disk else { return "Free space.".to_owned() };

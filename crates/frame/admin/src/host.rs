@@ -12,9 +12,10 @@ use node::{Diary, Handle, Histogram};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
+use crate::settings::checksums;
 use crate::source::Source;
 use crate::take_over::{Cluster, TakeOverReport};
-use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, StopState, Template, time_format};
+use crate::{Accounts, Admin, CertificateFile, MemoryReport, Report, Settings, StopState, Template, time_format};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Percentiles cover this number of intervals.
@@ -39,6 +40,8 @@ pub struct HostOptions {
     pub backup: Option<backup::BackupOptions>,
     /// The member's configuration, as the model for a new member.
     pub template: Option<Arc<dyn Template>>,
+    /// The member's configuration, by key.
+    pub settings: Option<Arc<dyn Settings>>,
     /// The program notes here that the member was asked to stop.
     pub stop: StopState,
 }
@@ -59,6 +62,8 @@ pub struct HostReport {
     pub disk_free_bytes: Option<u64>,
     /// The size of that file system.
     pub disk_bytes: Option<u64>,
+    /// `limits.segment_bytes`, which the next log file needs.
+    pub segment_bytes: Option<u64>,
     /// Why the member has too little memory, if it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
@@ -68,11 +73,15 @@ pub struct HostReport {
     pub certificate_fingerprints: BTreeMap<String, String>,
     /// The keys of the certificates that have expired or expire soon.
     pub expiring_certificates: Vec<String>,
+    /// Those of them that have expired.
+    pub expired_certificates: Vec<String>,
     /// Why peers with the same CAs would refuse its certificate at their next connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_refusal: Option<String>,
     /// A checksum of each file of accounts, by its configuration key. It covers the names and their numbers of passwords.
     pub account_checksums: BTreeMap<String, String>,
+    /// A checksum of each of [`Settings::shared`]. `None`: the member is of an older version, or has only just started.
+    pub setting_checksums: Option<BTreeMap<String, String>>,
     /// The zones that the member's configuration names, by member.
     pub zones: BTreeMap<String, String>,
     /// As in `/members`, once the member knows it.
@@ -93,6 +102,8 @@ struct Measured {
     /// The figures that come from files.
     files: HostReport,
     certificate_refusal: Option<String>,
+    /// A checksum of each of [`Settings::passwords`]. They are not for `/status`.
+    password_checksums: BTreeMap<String, String>,
     /// The oldest first.
     readings: VecDeque<Reading>,
 }
@@ -185,7 +196,12 @@ impl Host {
         if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
             tracing::warn!("{shortage}");
         }
+
+        let settings = self.options.settings.as_ref();
+        let known = self.measured().files.setting_checksums.clone();
+        let passwords = settings.map(|settings| settings.passwords()).unwrap_or_default();
         let mut files = HostReport {
+            setting_checksums: known.or_else(|| settings.map(|settings| checksums(settings.shared(), 8))),
             memory_shortage,
             disk_free_bytes: disk.as_ref().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
             disk_bytes: disk.as_ref().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize)),
@@ -195,7 +211,10 @@ impl Host {
         for file in &self.options.certificates {
             file.report_to(&mut files, time_format::now());
         }
-        self.measured().files = files;
+
+        let mut measured = self.measured();
+        measured.files = files;
+        measured.password_checksums = checksums(passwords, 4);
     }
 }
 
@@ -227,12 +246,20 @@ impl Admin {
             backup.set_lag(options.progress.lags_since(), options.flush_interval);
         }
         let ensemble_id = Cluster::of(&member.view().members, &self.member).map(|own| own.ensemble_id);
+        let segment_bytes = Some(member.limits().segment_bytes);
         Report {
-            host: Some(HostReport { ensemble_id, ..self.host.report(&Reading::of(member)) }),
+            host: Some(HostReport { ensemble_id, segment_bytes, ..self.host.report(&Reading::of(member)) }),
             memory: Some(MemoryReport::of(member)),
             stop: self.host.options.stop.get(),
             ..report
         }
+    }
+
+    /// A checksum of the passwords of each account and each protocol. It rules out most guesses offline.
+    pub(crate) fn password_checksums(&self) -> BTreeMap<String, String> {
+        let mut checksums = self.access.accounts.password_checksums();
+        checksums.extend(self.host.measured().password_checksums.clone());
+        checksums
     }
 
     /// The time at which the member began to start, in milliseconds since 1970.

@@ -5,7 +5,8 @@
 //! | `connections` | accepts connections, with limits on their number, time and memory |
 //! | `access`, `host_check` | the role of a client; the refusal of other sites' web pages |
 //! | `accounts`, `caller` | named operators and readers; the caller of a request |
-//! | `certificates` | the certificates and accounts in use, and their differences between members |
+//! | `certificates`, `settings` | the certificates and the settings in use |
+//! | `comparison` | the problems that show only in the reports of several members |
 //! | `ports` | the rights of a stranger on each port of the member |
 //! | `routes` | the table of all routes, by role, and the index |
 //! | `status`, `report`, `host`, `clients`, `probe`, `stop` | `/status` and `/health` |
@@ -37,6 +38,7 @@ mod caller;
 mod certificates;
 pub mod client;
 mod clients;
+mod comparison;
 mod connections;
 pub mod container;
 #[cfg(debug_assertions)]
@@ -63,6 +65,7 @@ mod protocols;
 mod refusals;
 mod report;
 mod routes;
+mod settings;
 mod shell;
 mod snapshot;
 pub mod source;
@@ -112,6 +115,7 @@ pub use problems::{MIXED_VERSIONS, member_problems};
 use protocols::ProtocolSlot;
 pub use protocols::{ProtocolOptions, Registration, ServiceOptions, Unavailable};
 pub use report::{BackupReport, ChangeReport, MemberReport, Report, ScrubReport, ShortageReport, TransferReport};
+pub use settings::Settings;
 pub use shell::shell_word;
 pub use stop::{Stop, StopState};
 pub use template::Template;
@@ -195,6 +199,7 @@ pub struct Admin {
     peer_handshakes: OnceLock<Arc<Slots>>,
     activity: activity::Activity,
     archive: archive::Listing,
+    comparison: comparison::Comparison,
     /// Permits for the readers of backups.
     snapshots: Arc<Semaphore>,
     /// Held from the check of a previewed order to its end.
@@ -225,6 +230,7 @@ impl Admin {
             peer_handshakes: OnceLock::new(),
             activity: activity::Activity::default(),
             archive: archive::Listing::default(),
+            comparison: comparison::Comparison::default(),
             snapshots: snapshot::permits(),
             ordering: Mutex::default(),
         }
@@ -288,9 +294,11 @@ pub async fn serve(
     let security = connections::Security::Members;
     let sliding = activity::slide_window(Arc::clone(&admin));
     let measuring = host::measure(Arc::clone(&admin));
+    let comparing = comparison::run(Arc::clone(&admin));
     tokio::select! {
         () = connections::serve(listener, connections::Server { admin, router, mount, security, stop: shutdown }) => {}
         never = measuring => match never {},
+        never = comparing => match never {},
         never = sliding => match never {},
     }
 }

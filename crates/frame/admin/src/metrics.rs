@@ -20,7 +20,8 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let admin = &shared.admin;
     let Some(handle) = admin.handle.get() else { return starting(admin) };
-    let view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
+    let mut view = ViewReport::of_all(admin, handle, SUMMARY_TIMEOUT).await;
+    view.problems.extend(admin.comparison.latest().into_iter().chain(crate::ports::open_steps(&view.ports)));
     let clients = ClientsReport::of(admin, handle);
     let memory = MemoryReport::of(handle);
     let lag_seconds = admin.report_of(handle).backup.map_or(0, |backup| backup.lag_milliseconds / 1000);

@@ -4,7 +4,7 @@
 //! Members differ while one is behind or cut off. So facts of the replicated state come from the most current member alone.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use frontend::FrontEnd;
 use frontend::view::{Fields, Problem, Severity};
@@ -81,6 +81,8 @@ pub struct MemberRow {
     pub version: Option<String>,
     /// The reason why its status or its summaries are missing.
     pub error: Option<String>,
+    /// Its `/settings`, if the caller has asked for them.
+    pub settings: Option<BTreeMap<String, String>>,
 }
 
 /// One protocol on all members.
@@ -175,7 +177,7 @@ impl Overview {
             protocols: protocols(current, &ranked, front_ends),
             ports: ports(&ranked).to_vec(),
             certificates: crate::certificates::rows(&reports(&ranked)),
-            problems: problems(current, &ranked, &outsiders, &members),
+            problems: problems(current, &ranked, &outsiders),
             members,
         })
     }
@@ -208,6 +210,7 @@ fn members(current: &Report, answers: &[Answer], ranked: &[(&Report, &Answer)]) 
             disk: report.and_then(|report| report.disk),
             version: report.map(|report| report.version.clone()),
             error: answer.map_or_else(|| Some("no admin address".to_owned()), |answer| answer.view.clone().err()),
+            settings: None,
         }
     };
     current.members.iter().map(row).collect()
@@ -249,12 +252,7 @@ fn has_summary(report: &ProtocolReport) -> bool {
 }
 
 /// `outsiders` answer, and are not in the cluster's list. An empty one waits to be added.
-fn problems(
-    current: &Report,
-    ranked: &[(&Report, &Answer)],
-    outsiders: &[&Report],
-    members: &[MemberRow],
-) -> Vec<OpenProblem> {
+fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Report]) -> Vec<OpenProblem> {
     let mut open = OpenProblems::default();
     for report in outsiders.iter().filter(|report| report.applied == 0) {
         open.add(None, &report.name, crate::problems::cannot_join(report).as_slice(), false);
@@ -281,17 +279,6 @@ fn problems(
             open.add(None, &current.name, std::slice::from_ref(mixed), true);
         }
     }
-    let text = "connected members whose admin address does not answer";
-    let mut silent =
-        Problem::warning("unreachable_members", text, "Their problems are unknown: run this command there.");
-    for (member, row) in current.members.iter().zip(members) {
-        if member.connected && row.version.is_none() {
-            silent.add(|| member.name.clone());
-        }
-    }
-    if silent.count > 0 {
-        open.add(None, &current.name, &[silent], true);
-    }
     // The findings of all members replace those of the most current one.
     // A member that knows of lost writes takes no entries. Its peers take that for a fault of the network.
     let knows_of_loss = |name: &str| ranked.iter().any(|(report, _)| report.name == name && report.data_loss.is_some());
@@ -300,30 +287,12 @@ fn problems(
         |finding: &&FindingReport| STALLS_OF_LINKS.contains(&&*finding.kind) && knows_of_loss(&finding.member);
     open.0.retain(|open| open.protocol.is_some() || !STALLS_OF_LINKS.contains(&&*open.problem.kind));
     let mut found = crate::findings::problems(findings.filter(|finding| !is_explained(finding)));
-    found.extend(broken_links(ranked));
+    found.extend(crate::comparison::problems(current, &reports(ranked)));
     found.extend(crate::ports::open_steps(ports(ranked)));
-    found.extend(crate::certificates::differences(&reports(ranked)));
-    let zones = members.iter().zip(&current.members).map(|(row, member)| (row.zone.as_deref(), member.voter));
-    found.extend(crate::zones::quorum_in_one_zone(&zones.collect::<Vec<_>>()));
     open.0.retain(|open| open.protocol.is_some() || found.iter().all(|found| found.kind != open.problem.kind));
     open.add(None, &current.name, &found, true);
     open.0.sort_by_key(|open| (open.problem.severity != Severity::Critical, open.protocol.is_some()));
     open.0
-}
-
-/// Pairs of members that both run, and have no connection. No single member can tell that from a stopped peer.
-fn broken_links(ranked: &[(&Report, &Answer)]) -> Option<Problem> {
-    let mut broken = Problem::warning("broken_links", "broken links between running members", "Check the network.");
-    let mut reports = reports(ranked);
-    reports.retain(|report| report.obstacle.is_none() && !report.is_refused());
-    reports.sort_by_key(|report| report.id);
-    let misses = |one: &Report, other: &Report| one.members.iter().any(|peer| peer.id == other.id && !peer.connected);
-    for (position, one) in reports.iter().enumerate() {
-        for other in reports[position + 1..].iter().filter(|other| misses(one, other) && misses(other, one)) {
-            broken.add(|| format!("{} to {}", one.name, other.name));
-        }
-    }
-    (broken.count > 0).then_some(broken)
 }
 
 #[derive(Default)]

@@ -50,7 +50,7 @@ pub(crate) fn wide_access(ports: &[PortAccess]) -> Problem {
     problem.local()
 }
 
-/// The ports that have an open step. No metric has this problem, because a cluster with one application may stay so.
+/// The ports that have an open step. No alert has this problem, because a cluster with one application may stay so.
 pub(crate) fn open_steps(ports: &[PortAccess]) -> Option<Problem> {
     let mut steps: Vec<&str> = ports.iter().filter_map(|port| port.open_step.as_deref()).collect();
     steps.dedup();

@@ -6,7 +6,7 @@ use frontend::view::Problem;
 use node::Status;
 
 use crate::Report;
-use crate::footprint::disk_advice;
+use crate::footprint::{disk_advice, is_nearly_full};
 
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;
@@ -35,6 +35,10 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
         own(
             Problem::critical("disk_full", "members with a full disk", &disk_advice(report)),
             report.shortage.is_some(),
+        ),
+        own(
+            Problem::warning("disk_nearly_full", "members whose disk is nearly full", &disk_advice(report)),
+            report.shortage.is_none() && is_nearly_full(report),
         ),
         own(
             Problem::warning("state_diverged", "members that repair a diverged state", "Test the machine's memory."),
@@ -67,7 +71,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
     problems.extend(crate::findings::problems(&report.findings));
     problems.extend(quotas(report));
     problems.push(split_brain(report));
-    problems.push(crate::certificates::expiring(report));
+    problems.extend(crate::certificates::expiry(report));
     problems.extend(crate::certificates::refused(report));
     problems.retain(|problem| problem.count > 0);
     problems

@@ -1,5 +1,6 @@
 //! Table of the routes of the admin address, by the role that they need, and the index page.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ conclave admin address
   /members         members as JSON; POST changes them, like `conclave member`
   /members/join    POST: the request of an empty member with membership.auto_join
   /accounts        names of this member's operators and readers as JSON, without passwords
-                   /accounts/checksums: short checksums of their passwords, for an operator with credentials
+                   /accounts/checksums: short checksums of their passwords and the protocols', for an operator with credentials
   /metrics         metrics (OpenMetrics)
   /clients         load of the last minute as JSON: by protocol, top talkers, connections.
                    ?by=address|user, ?order=requests|bytes|refusals|watches, ?protocol=NAME, ?talker=ADDRESS_OR_USER
@@ -36,6 +37,7 @@ conclave admin address
   /import          live imports as JSON, with the revision that each has reached
   /load            rows and bytes of each protocol as JSON, and the room for `conclave snapshot load`
   /backup          continuous backup of this member as JSON: its folder, its size, and the spans that can be restored
+  /settings        value of each key of the configuration as JSON, without secrets; empty for a monitor
   /snapshot        backup, like `conclave snapshot save`
   /status          status as JSON
   /status/follow   status as JSON lines: now, and at each change of role, term, leader or members
@@ -54,6 +56,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/import", get(import::show))
         .route("/load", get(load::show))
         .route("/members", get(members::list))
+        .route("/settings", get(crate::settings::show))
         .route("/status", get(status::show))
         .route("/status/follow", get(status::follow))
         .route("/upgrade", get(upgrade::show))
@@ -119,12 +122,16 @@ async fn accounts(State(shared): State<Arc<Shared>>) -> axum::Json<crate::Accoun
     axum::Json(shared.admin.accounts().report(&shared.admin.member))
 }
 
-/// Other callers get an empty object: a refusal would put each `conclave status` of a reader into the audit log.
+/// Only an operator with credentials gets them. Other callers get an empty object: a refusal would put each `conclave status` of a
+/// reader into the audit log.
 async fn password_checksums(
     State(shared): State<Arc<Shared>>,
     Extension(caller): Extension<crate::Caller>,
 ) -> Response {
-    axum::Json(shared.admin.accounts().password_checksums(&caller)).into_response()
+    // `admin.anonymous_role` may give the role to a reader, too.
+    let role = caller.account.as_ref().map_or(caller.role, |account| account.role);
+    let is_allowed = role >= Role::Operator && !caller.name.is_empty();
+    axum::Json(if is_allowed { shared.admin.password_checksums() } else { BTreeMap::new() }).into_response()
 }
 
 async fn index(State(shared): State<Arc<Shared>>) -> String {

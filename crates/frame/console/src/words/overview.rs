@@ -41,6 +41,7 @@ super::words! {
         "请启动已停止的节点，并检查网络和磁盘。";
     memory_limit(members): "There is too little memory on {members}.", "{members} 的内存不足。";
     disk_full(members): "The disk is full on {members}.", "{members} 的磁盘已满。";
+    disk_nearly_full(members): "The disk is nearly full on {members}.", "{members} 的磁盘即将写满。";
     MEMORY_LIMIT_ADVICE: "Add memory, or set limits.memory_bytes to the container's limit. If a member holds more than that key, delete data or raise it.",
         "请增加内存，或将 limits.memory_bytes 设为容器的内存上限。如果成员的用量已超过该值，请删除数据或调高该值。";
     DISK_FULL_ADVICE: "Free space on the file system of the data folder.", "请释放数据目录所在文件系统的空间。";
@@ -170,6 +171,9 @@ super::words! {
     files_differ(files): "Files of accounts or CAs differ between members: {files}.", "各节点的账号或 CA 文件不一致：{files}。";
     FILES_DIFFER_ADVICE: "Copy the right file to all members. A removed account or CA still works at each member that has it.",
         "请将正确的文件复制到所有节点。已移除的账号或 CA 在仍保留它的节点上依然有效。";
+    settings_differ(keys): "Settings differ between members: {keys}.", "各节点的配置不一致：{keys}。";
+    SETTINGS_DIFFER_ADVICE: "Give these keys the same value in all files, and restart the members that you changed.",
+        "请在所有配置文件中为这些配置项设置相同的值，并重启修改过的节点。";
     audit_failing(members): "The audit log of {members} cannot be written.", "无法写入 {members} 的审计日志。";
     AUDIT_ADVICE: "Check the disk and the permissions of audit.file.", "请检查 audit.file 所在的磁盘及其权限。";
     open_admin(address):

@@ -138,6 +138,12 @@ fn only_an_operator_learns_of_a_password_that_differs() {
     }
     let status = "conclave status --admin 10.0.0.1:7281 --credentials operator.credentials --admin-ca members-ca.pem";
     machines.succeeds(&format!("until {status} | grep 'password of operator olga: m1 = m2 ≠ m3'; do sleep 1; done"));
+
+    machines.succeeds("echo another | ssh root@10.0.0.2 tee -a /etc/conclave/redis.password");
+    machines.succeeds(&format!("until {status} | grep 'redis.password_file: m1 = m3 ≠ m2'; do sleep 1; done"));
+    let series = r#"kind="access_files_differ",severity="warning"} 2"#;
+    machines.succeeds(&format!("until curl --silent 10.0.0.1:7281/metrics | grep -F '{series}'; do sleep 1; done"));
+
     for user in ["", "--user rita:reads"] {
         let request =
             format!("curl --fail --silent --cacert members-ca.pem {user} https://10.0.0.1:7281/accounts/checksums");

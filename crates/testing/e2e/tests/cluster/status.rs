@@ -87,6 +87,34 @@ async fn status_shows_members_protocols_and_problems_also_without_a_quorum() {
     assert!(code == 503 && refusal.contains("may lack acknowledged writes"), "{code} {refusal}");
 }
 
+#[test]
+fn a_setting_that_one_member_missed_is_in_the_status_and_the_metrics() {
+    let mut ensemble =
+        Ensemble::start_with(3, &["redis.max_key_bytes=100B", "zookeeper.super_digest=super:secret"]).unwrap();
+    let m1 = ensemble.member("m1").admin.clone();
+    let file = ensemble.member("m3").config.clone();
+    let original = std::fs::read_to_string(&file).unwrap();
+    let restart_with = |ensemble: &mut Ensemble, text: &str| {
+        std::fs::write(&file, text).unwrap();
+        ensemble.kill("m3").unwrap();
+        ensemble.restart("m3").unwrap();
+    };
+    let series = r#"conclave_problems{protocol="",kind="settings_differ",severity="warning"} 1"#;
+    restart_with(&mut ensemble, &original.replace("100B", "200B"));
+    wait_for_metric(&m1, series);
+
+    wait_for_screen(&ensemble, &["settings that differ between members: 1 (redis.max_key_bytes: m1 = m2 ≠ m3)"]);
+    let shown = wait_for_json(&ensemble, |status| {
+        column(&column(&status["members"], "settings").into(), "redis.max_key_bytes") == ["100B", "100B", "200B"]
+    });
+    assert!(!shown.to_string().contains("super:secret"), "{shown}");
+
+    restart_with(&mut ensemble, &original);
+    wait_for_screen(&ensemble, &["No open problems.\n"]);
+    wait_until("the end of the problem", || !get(&m1, "/metrics").unwrap().1.contains(series));
+    ensemble.stop().unwrap();
+}
+
 fn page(admin: &str, path: &str) -> Value {
     let (code, body) = get(admin, path).unwrap();
     assert_eq!(code, 200, "{path}: {body}");
@@ -163,6 +191,7 @@ fn status_names_the_limit_and_the_client_of_a_refusal_but_no_port_scanner() {
 #[test]
 fn a_monitor_gets_summaries_but_no_names() {
     let ensemble = Ensemble::start_with(1, &["admin.anonymous_role=monitor"]).unwrap();
+    assert_eq!(page(&ensemble.members()[0].admin, "/settings"), json!({}));
     let code = |path| get(&ensemble.members()[0].admin, path).unwrap().0;
     assert_eq!(["/view", "/view/zookeeper", "/metrics/zookeeper", "/kafka/cluster"].map(code), [200; 4]);
     let private = ["/view/zookeeper/resources/znodes", "/view/etcd/clients", "/etcd/why", "/commands/dump"];

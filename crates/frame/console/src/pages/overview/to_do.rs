@@ -66,8 +66,8 @@ pub(super) fn tasks(input: &Input<'_>) -> Vec<Task> {
 fn problem(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
     let language = input.language;
     let problem = &open.problem;
-    let is_by_member =
-        ["disconnected_members", "unreachable_members", "certificates_expiring"].contains(&problem.kind.as_str());
+    let is_by_member = ["disconnected_members", "unreachable_members", "certificates_expiring", "certificates_expired"]
+        .contains(&problem.kind.as_str());
     if is_by_member && open.protocol.is_none() {
         return None;
     }
@@ -107,6 +107,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
     Some(match (problem.kind.as_str(), &open.protocol) {
         ("no_quorum", None) => task(words::no_quorum(language, members), words::NO_QUORUM_ADVICE).at("why"),
         ("disk_full", None) => task(words::disk_full(language, members), words::DISK_FULL_ADVICE),
+        ("disk_nearly_full", None) => task(words::disk_nearly_full(language, members), words::DISK_FULL_ADVICE),
         ("memory_limit", None) => task(words::memory_limit(language, members), words::MEMORY_LIMIT_ADVICE),
         ("state_diverged", None) => task(words::diverged(language, members), words::DIVERGED_ADVICE).at("why"),
         ("damaged_log", None) => task(words::damaged(language, members), words::DAMAGED_ADVICE).at("why"),
@@ -148,6 +149,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
             Task::new(Tone::Warning, words::certificate_refused(language, members), problem.advice.as_str())
         }
         ("access_files_differ", None) => task(words::files_differ(language, subjects), words::FILES_DIFFER_ADVICE),
+        ("settings_differ", None) => task(words::settings_differ(language, subjects), words::SETTINGS_DIFFER_ADVICE),
         ("audit_failing", None) => task(words::audit_failing(language, members), words::AUDIT_ADVICE),
         ("summary_unavailable", Some(_)) => task(words::no_summary(language, members), words::NO_SUMMARY_ADVICE),
         ("ports_closed", Some(_)) => task(words::ports_closed(language, members), words::PORTS_CLOSED_ADVICE),
