@@ -1,110 +1,104 @@
 # Alerts of docs/monitoring.md for Prometheus. They expect one scrape job for each ensemble, with a name that begins with
 # `conclave` and the targets that the page lists.
+#
+# An alert means that somebody must act. So each rule waits longer than a reboot, a rolling restart or a single refusal lasts.
 
 groups:
   - name: conclave
     interval: 10s
     rules:
-      - alert: ConclaveMemberDown
-        expr: up{job=~"conclave.*"} == 0
+      # The next five rules cover the problems of `conclave status`. A member that has only just started may still wait for its
+      # peers, so its critical problems count after 5 minutes.
+      - alert: ConclaveProblem
+        expr: max by (job, protocol, kind) (conclave_problems{severity="critical"}
+          unless on (job, instance) min_over_time(up{job=~"conclave.*", protocol=""}[5m]) == 0) > 0
         for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.kind }}{{ with $labels.protocol }} in {{ . }}{{ end }}"
+          action: Run `conclave status`, which names the remedy.
+      # A cluster with one application may keep `open_steps`. The other exceptions have the rules below.
+      - alert: ConclaveWarning
+        expr: max by (job, protocol, kind) (conclave_problems{severity="warning",
+          kind!~"open_steps|settings_differ|access_files_differ|mixed_versions|disconnected_members|limit_refusals"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.kind }}{{ with $labels.protocol }} in {{ . }}{{ end }}"
+          action: Run `conclave status`, which names the remedy.
+      # Members differ while a change is rolled out.
+      - alert: ConclaveMembersDiffer
+        expr: max by (job, kind) (conclave_problems{kind=~"settings_differ|access_files_differ|mixed_versions"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A change has not reached all members of {{ $labels.job }}: {{ $labels.kind }}"
+          action: Run `conclave status`, and finish the change on the member that missed it.
+      # Each member has its own alert, so that reboots in turn do not add up.
+      - alert: ConclavePeerDisconnected
+        expr: min by (job, member) (conclave_peer_connected) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A member of {{ $labels.job }} has no connection to {{ $labels.member }}"
+          action: Start that member, or check the network.
+      # `conclave status` shows a single refusal for an hour. Only refusals that go on need somebody.
+      - alert: ConclaveRefusals
+        expr: sum by (job, protocol, limit) (increase(conclave_limit_refusals_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.limit }} refuses {{ $labels.protocol }} clients of {{ $labels.job }} again and again"
+          action: Run `conclave status`, which names the clients. Change them, or raise the limit.
+      - alert: ConclaveMemberDown
+        expr: min by (job, instance) (up{job=~"conclave.*"}) == 0
+        for: 10m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: Restart the member, or replace it.
-      - alert: ConclavePeerDisconnected
-        expr: conclave_peer_connected == 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} has no connection to {{ $labels.member }}"
-          action: Check the member and the network between both.
-      - alert: ConclaveNoLeader
-        expr: conclave_leader_known == 0
-        for: 10s
+      - alert: ConclaveClusterDown
+        expr: max by (job) (up{job=~"conclave.*"}) == 0
+        for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader"
-          action: Start the stopped members, and check their peer addresses.
-      - alert: ConclaveNoWrites
-        expr: conclave_can_commit == 0
-        for: 10s
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.instance }} serves no writes"
-          action: Check for a lost quorum or full disks. The member's /health names the reason.
-      - alert: ConclaveLeaderChanges
-        expr: increase(conclave_leader_changes_total[15m]) > 3
-        labels: { severity: warning }
-        annotations:
-          summary: The leader changed more than 3 times in 15 minutes, seen by {{ $labels.instance }}
-          action: Run `conclave why`.
+          summary: "No member of {{ $labels.job }} answers"
+          action: Start the members, or check the network to them.
       - alert: ConclaveLateHeartbeats
         expr: increase(conclave_late_heartbeats_total[1m]) > 0
-        for: 5m
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: The leader {{ $labels.instance }} sends heartbeats late
           action: The leader lacks CPU time. Move other programs away.
       - alert: ConclaveSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"conclave.*"}[5m])) > 0.1
-        for: 5m
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: One in 100 log writes of {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer
           action: Move other programs off the disk, or use a faster one.
-      - alert: ConclaveDiskFull
-        expr: conclave_disk_full == 1
-        labels: { severity: critical }
-        annotations:
-          summary: The disk of {{ $labels.instance }} is full
-          action: Free space on the disk. Writes resume by themselves.
-      - alert: ConclaveQuota
-        expr: conclave_state_bytes > conclave_quota_soft_bytes
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} holds {{ $value | humanize1024 }}B, more than quota.soft_bytes"
-          action: Delete keys, or raise quota.hard_bytes and memory.
-      - alert: ConclaveQuotaFull
-        expr: max by (job) (conclave_problems{protocol="", kind="quota_full"}) > 0
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "A quota of {{ $labels.job }} is full, and refuses writes"
-          action: Run `conclave status` for its key. Delete data, or raise the quota.
-      - alert: ConclaveSplitBrain
-        expr: max by (job) (conclave_problems{protocol="", kind="split_brain"}) > 0
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: "The cluster that {{ $labels.job }} replaced has a quorum again"
-          action: Run `conclave status`, and stop the old members that it names.
-      - alert: ConclaveDataLoss
-        expr: max by (job) (conclave_problems{protocol="", kind="data_loss"}) > 0
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.job }} may lack acknowledged writes"
-          action: Keep all data folders, and run `conclave status`.
       - alert: ConclaveFollowerBehind
         expr: conclave_peer_entries_behind > 10000
-        for: 5m
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.member }} is {{ $value }} entries behind the leader"
           action: Check the disk and the network of that member.
       - alert: ConclaveOpenFiles
         expr: conclave_open_files > 0.8 * conclave_open_files_limit
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} open files, more than 80 % of its limit"
           action: Raise LimitNOFILE.
       - alert: ConclaveConnectionsRefused
-        expr: increase(conclave_client_connections_refused_total[5m]) > 0
+        expr: increase(conclave_client_connections_refused_total{protocol=~"admin|peer"}[5m]) > 0
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} closes {{ $labels.protocol }} connections at its limit"
-          action: Find the client that opens them, or raise limits.client_connections and LimitNOFILE.
+          action: Find the client that opens them, or raise LimitNOFILE.
       - alert: ConclaveClientMemory
         expr: increase(conclave_client_memory_waits_total[1m]) > 0
         for: 15m
@@ -124,51 +118,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found a damaged file on its disk"
           action: Replace the disk. The member repairs its files itself.
-      - alert: ConclaveStateHealed
-        expr: increase(conclave_states_healed_total[1h]) > 0
+      # This problem ends after a minute, but its cause stays.
+      - alert: ConclaveLostEntries
+        expr: max by (job) (max_over_time(conclave_problems{kind="lost_entries"}[1h])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} repaired its state in memory"
-          action: Test the memory of that machine.
-      - alert: ConclaveBackupFails
-        expr: increase(conclave_backup_failures_total[5m]) > 0
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.instance }} cannot write the continuous backup"
-          action: Read the reason under `backup` in /status.
-      # The member opens the problem, because the limit depends on its backup.flush_interval.
-      - alert: ConclaveBackupLag
-        expr: conclave_backup_lag_seconds and on (job, instance) conclave_problems{kind="backup_lag"} > 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: "The continuous backup of {{ $labels.instance }} lacks the changes of {{ $value }} seconds"
-          action: Check the store of the backup, and the network to it.
-  - name: conclave-protocols
-    interval: 10s
-    rules:
-      # The problems of all protocols, except those with an alert of their own below. That for RocketMQ's masters covers
-      # only sets in controller mode.
-      - alert: ConclaveProtocolProblem
-        expr: max by (job, protocol, kind)
-          (conclave_problems{severity="critical", protocol!="", kind!="offline_partitions"}) > 0
-          unless on (job, kind) label_replace(max by (job, set) (rocketmq_has_master) == 0, "kind", "sets_without_master", "", "")
-          unless on (job, protocol, kind) conclave_problems{protocol="sentinel", kind="sets_without_master"}
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $labels.protocol }} of {{ $labels.job }} has the problem {{ $labels.kind }}"
-          action: Run `conclave status`.
-      - alert: ConclaveProtocolWarning
-        expr: max by (job, protocol, kind)
-          (conclave_problems{severity="warning", protocol!="", kind!~"fenced_brokers|under_replicated_sets"}) > 0
-          unless on (job, protocol, kind) conclave_problems{protocol="sentinel", kind="sets_without_replica"}
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $labels.protocol }} of {{ $labels.job }} has the problem {{ $labels.kind }}"
-          action: Run `conclave status`.
+          summary: "A member of {{ $labels.job }} has lost entries that it had acknowledged"
+          action: Run `conclave why`. Check that member's disk, and never start it from a copy of its data folder.
   - name: conclave-kafka
     interval: 10s
     rules:
@@ -176,48 +132,17 @@ groups:
       - alert: ConclaveKafkaNoController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"conclave.*"}) != 1
           and max by (job) (kafka_server_raftmetrics_current_epoch) > 0
-        for: 1m
+        for: 10m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} active Kafka controllers"
           action: Check that the ensemble has a leader.
-      - alert: ConclaveKafkaOfflinePartitions
-        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"conclave.*"}) > 0
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "{{ $value }} Kafka partitions of {{ $labels.job }} have no leader"
-          action: Start their brokers. `conclave why kafka/TOPIC-PARTITION` names the cause.
-      - alert: ConclaveKafkaFencedBrokers
-        expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount{job=~"conclave.*"}) > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "{{ $value }} Kafka brokers of {{ $labels.job }} are fenced"
-          action: Start the broker, or unregister it with `kafka-cluster.sh unregister`.
       - alert: ConclaveKafkaUncleanElection
         expr: max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job=~"conclave.*"}[15m])) > 0
         labels: { severity: critical }
         annotations:
           summary: "A Kafka partition of {{ $labels.job }} got a leader that may lack acknowledged records"
           action: Search a member's log for `unclean leader election`, and check the data of the partitions that it names.
-  - name: conclave-rocketmq
-    interval: 10s
-    rules:
-      - alert: ConclaveRocketMQNoMaster
-        expr: max by (job, set) (rocketmq_has_master{job=~"conclave.*"}) == 0
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "The RocketMQ broker set {{ $labels.set }} has no master"
-          action: Start a broker that was in sync. `conclave why rocketmq/{{ $labels.set }}` names the cause.
-      - alert: ConclaveRocketMQSingleCopy
-        expr: max by (job, set) (rocketmq_in_sync_replicas{job=~"conclave.*"}) < 2
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "The RocketMQ broker set {{ $labels.set }} has no slave in sync"
-          action: Start the slaves, or check their disks and network.
   - name: conclave-nacos
     rules:
       - alert: ConclaveNacosFailedPushes
@@ -245,27 +170,13 @@ groups:
           action: Find the expired instances with `conclave why eureka`, and raise their lease duration.
       - alert: ConclaveEurekaUnconfirmedAnswers
         expr: increase(eureka_unconfirmed_answers_total{job=~"conclave.*"}[2m]) > 0
-        for: 5m
+        for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Eureka clients of {{ $labels.instance }} get lists that may be outdated"
           action: The member reaches no leader in time. Run `conclave status`.
   - name: conclave-redis
     rules:
-      - alert: ConclaveSentinelNoMaster
-        expr: max by (job, set) (sentinel_has_master{job=~"conclave.*"}) == 0
-        for: 1m
-        labels: { severity: critical }
-        annotations:
-          summary: "Redis replica set {{ $labels.set }} has no master"
-          action: Start the master or a replica. Run `conclave why sentinel/NAME`.
-      - alert: ConclaveSentinelNoPromotableReplica
-        expr: max by (job, set) (sentinel_promotable_replicas{job=~"conclave.*"}) == 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "No replica can replace the master of Redis replica set {{ $labels.set }}"
-          action: Start a replica, or check its link to the master.
       - alert: ConclaveRedisSlowSubscribers
         expr: increase(redis_slow_subscribers_total{job=~"conclave.*"}[5m]) > 0
         for: 15m

@@ -43,25 +43,27 @@ fn members_expose_the_metrics_of_the_alerts_and_the_dashboard() {
     serde_json::from_str::<Value>(DASHBOARD).unwrap();
     for (file, text) in [("the alerts", RULES), ("the dashboard", DASHBOARD)] {
         let asked = metrics(text);
-        let missing: Vec<_> = asked.difference(&exposed).collect();
+        // A counter without a series has only its head, which lacks the suffix.
+        let is_missing = |metric: &&&str| !exposed.contains(metric.trim_end_matches("_total"));
+        let missing: Vec<_> = asked.difference(&exposed).filter(is_missing).collect();
         assert!(asked.len() > 10 && missing.is_empty(), "{file}: no member exposes {missing:?}");
-        for prefix in PREFIXES {
-            assert!(asked.iter().any(|metric| metric.starts_with(prefix)), "{file}: no metric begins with {prefix}");
-        }
+    }
+    for prefix in PREFIXES {
+        assert!(metrics(DASHBOARD).iter().any(|metric| metric.starts_with(prefix)), "no metric begins with {prefix}");
     }
     ensemble.stop().unwrap();
 }
 
 #[test]
-fn every_alert_of_the_manual_has_a_rule() {
-    let section = MONITORING.split("\n## ").find(|section| section.starts_with("Alerts\n")).unwrap();
-    let alerts = section.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
-    let alerts: BTreeSet<&str> = alerts.flat_map(metrics).collect();
-    let missing: Vec<_> = alerts.iter().filter(|metric| !RULES.contains(**metric)).collect();
-    assert!(alerts.len() > 5 && missing.is_empty(), "no rule has {missing:?}");
-    let kinds = section.split("` of the kind `").skip(1).filter_map(|rest| rest.split('`').next());
-    let has_rule: Vec<bool> = kinds.map(|kind| RULES.contains(&format!("kind=\"{kind}\""))).collect();
-    assert!(!has_rule.is_empty() && !has_rule.contains(&false), "a kind of problem has no rule: {has_rule:?}");
+fn the_manual_has_the_general_alerts_with_their_times() {
+    let rows = MONITORING.lines().filter_map(|line| line.strip_prefix("| `Conclave")?.split_once("` | "));
+    let rows: Vec<_> = rows.collect();
+    assert!(rows.len() > 5, "{rows:?}");
+    for (name, rest) in rows {
+        let rule = RULES.split("- alert: Conclave").find(|rule| rule.lines().next() == Some(name));
+        let time = value(rule.unwrap_or_else(|| panic!("no rule has the name {name}")), "for: ");
+        assert!(rest.starts_with(&format!("{time} |")), "{name}: {rest}");
+    }
 }
 
 fn check(configuration: &str, member: &str) {
