@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
-use super::{FolderStore, ObjectStore, UNPOISONED};
+use super::{FolderStore, Object, ObjectStore, UNPOISONED, named};
 
 type Store = Box<dyn ObjectStore>;
 /// Opens a store. The arguments are the subfolder, and whether the store must be writable.
@@ -98,6 +98,14 @@ impl Place {
 
     pub(super) fn write(&self) -> io::Result<Store> {
         (self.open)(&self.folder, true)
+    }
+
+    /// Whether the path leads to a folder without this object. A store stays with the folder that it opened, but a mount changes where
+    /// the path leads. Always false for a URL.
+    pub(super) fn lacks(&self, object: Object) -> io::Result<bool> {
+        let Some(path) = self.path() else { return Ok(false) };
+        let exists = path.join(object.name()).try_exists();
+        exists.map(|exists| !exists).map_err(|problem| named(&self.root, &problem))
     }
 
     pub(super) fn keys(&self) -> Option<u32> {

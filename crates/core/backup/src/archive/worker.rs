@@ -5,6 +5,9 @@
 //!
 //! The main thread never calls the store, so it can end while the store hangs. A second thread uploads the entries. A
 //! third uploads a full copy, so that a slow copy causes no gap.
+//!
+//! A share may be mounted or unmounted at any time. So each flush looks for the latest uploads by the folder's path. If
+//! they are missing, it opens the folder again, and starts over.
 
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -36,7 +39,8 @@ const VERIFY_EVERY: Duration = Duration::from_secs(3600);
 /// The state of the backup's main thread.
 pub(crate) struct ArchiveWorker {
     uploader: Arc<Mutex<Uploader>>,
-    flush_interval: Duration,
+    options: BackupOptions,
+    member: Handle,
     /// The member's applied entries that the writer has not received yet.
     waiting: AppliedEntries,
     /// Dropping this sender stops the [`guard`] thread, which looks for an existing backup before a bootstrap.
@@ -92,10 +96,9 @@ impl ArchiveWorker {
             let member = member.clone();
             spawn("backup-check", move || guard::run(&place, &member, &stopped))?;
         }
-        let flush_interval = options.flush_interval;
         let uploader = Uploader {
             writer: ArchiveWriter::new(own, options.clone()),
-            options,
+            options: options.clone(),
             store: None,
             next_copy_at: Instant::now(),
             backoff: Duration::ZERO,
@@ -105,10 +108,10 @@ impl ArchiveWorker {
             is_deleting: false,
             verified: Instant::now(),
             stalled_at: None,
-            member,
+            member: member.clone(),
         };
         let worker =
-            ArchiveWorker { uploader: Arc::new(Mutex::new(uploader)), flush_interval, waiting, _checking: checking };
+            ArchiveWorker { uploader: Arc::new(Mutex::new(uploader)), options, member, waiting, _checking: checking };
         spawn("backup", move || worker.run())
     }
 
@@ -116,14 +119,14 @@ impl ArchiveWorker {
     fn run(mut self) {
         // The threads that this one spawns inherit the priority.
         lower_priority();
-        let mut due = Instant::now() + self.flush_interval;
+        let mut due = Instant::now() + self.options.flush_interval;
         loop {
             let ends = self.take(due.saturating_duration_since(Instant::now()));
             if ends || lock(&self.uploader).should_flush_early() || Instant::now() >= due {
                 if !self.flush() {
                     return;
                 }
-                due = Instant::now() + self.flush_interval;
+                due = Instant::now() + self.options.flush_interval;
             }
             if ends {
                 break;
@@ -164,6 +167,7 @@ impl ArchiveWorker {
     /// hangs.
     fn flush(&self) -> bool {
         let timeout = if lock(&self.uploader).is_failing { POLL_INTERVAL } else { STOP_TIMEOUT };
+        let saved = lock(&self.uploader).writer.saved();
         let uploader = Arc::clone(&self.uploader);
         let (working, done) = channel::<()>();
         let thread = spawn("backup-put", move || {
@@ -175,7 +179,14 @@ impl ArchiveWorker {
             uploader.is_failing = true;
             uploader.fail(&error);
         }
+
+        let began = Instant::now();
+        let mut stall = None;
         while done.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            if began.elapsed() >= self.options.stall_timeout {
+                stall.get_or_insert_with(|| self.report_stall());
+                observe(&self.member, &self.options, saved);
+            }
             if self.waiting.stops_within(Duration::ZERO) {
                 let is_done = done.recv_timeout(timeout) != Err(RecvTimeoutError::Timeout);
                 if !is_done {
@@ -184,7 +195,22 @@ impl ArchiveWorker {
                 return is_done;
             }
         }
+
+        if stall.is_some() {
+            // The next flush that succeeds ends the failure.
+            let mut uploader = lock(&self.uploader);
+            uploader.is_failing = true;
+            uploader.problem = stall;
+        }
         true
+    }
+
+    /// Reports a flush that hangs, and returns the reason. The flush holds the lock, so it cannot do that itself.
+    fn report_stall(&self) -> String {
+        let why = format!("{} does not answer within {:?}", self.options.place, self.options.stall_timeout);
+        warn!("backup failing: {why}");
+        self.member.archived(Archived::Failed { why: why.clone() });
+        why
     }
 }
 
@@ -259,10 +285,20 @@ impl Uploader {
     }
 
     fn put_entries(&mut self, view: &View) -> io::Result<()> {
+        let is_displaced = self.writer.is_displaced()?;
+        if is_displaced {
+            self.store = None;
+        }
         let store = match &mut self.store {
             Some(store) => store,
             closed => closed.insert(self.options.place.write()?),
         };
+        // A folder that cannot be opened changes nothing, so a share that returns continues without a gap.
+        if is_displaced {
+            warn!("{} lacks the latest files of the backup, starting over. Check its mount", self.options.place);
+            self.writer.start_over();
+        }
+
         self.writer.put_entries(&mut **store, view)?;
         if self.verified.elapsed() >= VERIFY_EVERY && !self.is_deleting {
             self.verified = Instant::now();
@@ -303,17 +339,8 @@ impl Uploader {
         self.writer.take_reports().into_iter().for_each(|archived| self.member.archived(archived));
     }
 
-    /// Updates the backup's lag from the member's current state.
     fn observe(&self) {
-        let view = self.member.view();
-        if view.members.ensemble_id == 0 {
-            return;
-        }
-        let revision = view.state.revision();
-        let unix_milliseconds = view.state.time_milliseconds();
-        let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
-        let applied = RestorePoint { index: view.index, revision, unix_milliseconds };
-        self.options.progress.observe(view.members.ensemble_id, applied, self.writer.saved(), now);
+        observe(&self.member, &self.options, self.writer.saved());
     }
 
     fn fail(&mut self, failure: &io::Error) {
@@ -334,6 +361,19 @@ impl Uploader {
             info!("backup working again");
         }
     }
+}
+
+/// Updates the backup's lag from the member's current state. `saved` is the newest entry that can be restored.
+fn observe(member: &Handle, options: &BackupOptions, saved: u64) {
+    let view = member.view();
+    if view.members.ensemble_id == 0 {
+        return;
+    }
+    let revision = view.state.revision();
+    let unix_milliseconds = view.state.time_milliseconds();
+    let now = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
+    let applied = RestorePoint { index: view.index, revision, unix_milliseconds };
+    options.progress.observe(view.members.ensemble_id, applied, saved, now);
 }
 
 /// Doubles the backoff of full copies, starting at the flush interval.

@@ -228,6 +228,21 @@ impl ArchiveWriter {
         Ok(())
     }
 
+    /// Whether the place has lost one of the latest uploads. During a full copy, the answer waits for its end.
+    pub(super) fn is_displaced(&self) -> io::Result<bool> {
+        let mut latest = self.newest.objects().filter(|_| !self.is_copying);
+        latest.try_fold(false, |is_lost, object| Ok(is_lost || self.options.place.lacks(object)?))
+    }
+
+    /// Forgets what the store has. The next upload lists it, and a full copy follows unless it has all applied entries.
+    pub(super) fn start_over(&mut self) {
+        assert!(!self.is_copying, "a full copy ends in the archive in which it began");
+        self.progress = None;
+        self.newest = Newest::default();
+        self.saved = 0;
+        self.has_gap = true;
+    }
+
     /// Whether there is data to back up. Object names need the ensemble's ID, which one of the first entries sets.
     fn has_begun(&self, view: &View) -> bool {
         view.members.ensemble_id != 0 && (self.taken != 0 || self.expects_no_entries)

@@ -150,6 +150,73 @@ async fn entries_overtake_a_hung_full_copy_and_a_hung_store_blocks_neither_clien
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_hangs_is_a_failure_until_it_answers() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::default();
+    let backup = BackupOptions { stall_timeout: Duration::ZERO, ..store.options() };
+    let running = leading(&options(folder.path()), backup).await;
+    let handle = running.handle();
+    let failure = |status: &Status| status.backup.as_ref().unwrap().failing.clone();
+    put(&handle, 1).await;
+    wait_for_backup(&handle).await;
+
+    store.hang(Some(".entries"));
+    put(&handle, 2).await;
+    let status = wait_for_status(&handle, "the failure", |status| failure(status).is_some()).await;
+    assert_eq!(failure(&status).unwrap(), "s3://bucket/m1 does not answer within 0ns");
+
+    store.hang(None);
+    wait_for_backup(&handle).await;
+    wait_for_status(&handle, "the end of the failure", |status| failure(status).is_none()).await;
+    running.stop().await;
+}
+
+/// Lets the path `link` lead to another folder, as a mount does.
+fn mount(folder: &Path, link: &Path) {
+    let next = link.with_extension("next");
+    std::os::unix::fs::symlink(folder, &next).unwrap();
+    std::fs::rename(next, link).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_follows_its_path_when_a_share_comes_late_goes_and_returns() {
+    let folder = tempfile::tempdir().unwrap();
+    let [local, share, link] = ["local", "share", "link"].map(|name| folder.path().join(name));
+    std::fs::create_dir(&local).unwrap();
+    std::fs::create_dir(&share).unwrap();
+    mount(&local, &link);
+    let flush_interval = Duration::from_millis(20);
+    let backup = BackupOptions { place: Place::folder(&link.join("m1")), flush_interval, ..BackupOptions::default() };
+    let running = leading(&options(&folder.path().join("data")), backup).await;
+    let handle = running.handle();
+    let arrives = async |mounted: &Path, hash: u128| {
+        let place = Place::folder(&mounted.join("m1"));
+        let restored = || restore_archive(&place, &protocols(), None, Until::Newest);
+        eventually("the backup", async || restored().is_ok_and(|restored| restored.state.hash() == hash)).await;
+    };
+
+    // Each folder gets the state without a further write, and then the writes that follow.
+    let (_, mut hash) = put(&handle, 0).await;
+    for (number, mounted) in (1..).zip([&local, &share, &local, &share]) {
+        mount(mounted, &link);
+        arrives(mounted, hash).await;
+        (_, hash) = put(&handle, number).await;
+        arrives(mounted, hash).await;
+    }
+
+    // A mount point that the member cannot write to is a failure, and leaves no gap.
+    mount(&folder.path().join("nowhere"), &link);
+    wait_for_status(&handle, "the failure", |status| status.backup.as_ref().unwrap().failing.is_some()).await;
+    let (revision, missed) = put(&handle, 5).await;
+    (_, hash) = put(&handle, 6).await;
+    mount(&share, &link);
+    arrives(&share, hash).await;
+    let restored = restore_archive(&Place::folder(&share.join("m1")), &protocols(), None, Until::Revision(revision));
+    assert_eq!(restored.unwrap().state.hash(), missed);
+    running.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_delete_is_no_failure() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::default();
