@@ -23,6 +23,7 @@ mod port;
 mod questions;
 mod random;
 mod reach;
+mod resolver;
 mod restart;
 mod shell;
 mod slots;
@@ -69,6 +70,7 @@ pub use options::{Encryption, Options};
 pub use pending::Pending;
 pub use port::BoundPort;
 pub use questions::{Answers, QUESTION_BYTES_MAX};
+pub use resolver::{LOOKUP_TIMEOUT, LookupError, Resolver, connect, resolve};
 pub use restart::Unconfirmed;
 pub use shell::{
     Fatal, RecoveryError, Running, StartError, check_data_folder, forbid_large_pages, lower_priority, resident_bytes,

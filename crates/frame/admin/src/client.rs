@@ -200,7 +200,7 @@ async fn handshake(credentials: &Credentials, address: &str, socket: TcpStream) 
 }
 
 async fn dial(address: &str) -> anyhow::Result<TcpStream> {
-    TcpStream::connect(address).await.map_err(|error| {
+    node::connect(address).await.map_err(|error| {
         let is_refused = error.kind() == ErrorKind::ConnectionRefused;
         let cause = if is_refused { " (the member is stopped, or its listen.admin is another address)" } else { "" };
         anyhow::Error::new(error).context(format!("cannot connect to {address}{cause}"))

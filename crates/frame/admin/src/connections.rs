@@ -69,6 +69,8 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             };
+            // At `[::]`, the limits for each IPv6 network would count all IPv4 clients as one.
+            let client = SocketAddr::new(client.ip().to_canonical(), client.port());
             while connections.try_join_next().is_some() {}
             let server = Arc::clone(&server);
             let slot = Arc::new(server.admin.connections.take(client.ip()).await);

@@ -67,12 +67,12 @@ impl ListenError {
                 "address already in use. `ss -ltnp 'sport = :{port}'` shows the process: stop it, or change the port"
             ),
             ErrorKind::AddrNotAvailable => {
-                "cannot assign requested address: set listen.* to a local address, or to 0.0.0.0".to_owned()
+                "cannot assign requested address: set listen.* to a local address, or to [::] for all".to_owned()
             }
             ErrorKind::PermissionDenied => {
                 format!("permission denied for port {port}: use a port above 1023")
             }
-            _ => format!("{}. Check the host name", self.source),
+            _ => format!("{}. Check the host name, DNS and /etc/hosts", self.source),
         }
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tls::{Connector, MaybeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::{CommandError, ListenerSettings};
@@ -132,7 +131,7 @@ impl OldServer {
     /// # Errors
     /// The server is not reachable, or the handshake fails.
     pub async fn connect(&self) -> io::Result<MaybeTls> {
-        let socket = TcpStream::connect(self.address.as_str()).await?;
+        let socket = node::connect(&self.address).await?;
         let Some([connector, _]) = &self.tls else { return Ok(MaybeTls::Plain(socket)) };
         let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
         connector.connect(host.trim_matches(['[', ']']), socket).await

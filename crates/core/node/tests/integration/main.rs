@@ -4,3 +4,4 @@
 mod corruption;
 mod cutoff;
 mod encryption;
+mod names;

@@ -257,6 +257,6 @@ fn series(policy: &Policy, outcome: Outcome) -> Option<(u32, Finding)> {
     match outcome {
         Outcome::Refused => Some((policy.refusals, Finding::Refused)),
         Outcome::Unanswered => policy.timeouts.map(|timeouts| (timeouts, Finding::Unresponsive)),
-        Outcome::Answered => None,
+        Outcome::Answered | Outcome::Unresolved => None,
     }
 }

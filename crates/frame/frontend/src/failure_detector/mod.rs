@@ -82,6 +82,8 @@ pub enum Outcome {
     Refused,
     /// The probe timed out, or failed in any other way.
     Unanswered,
+    /// Its name has no known address, so there was no probe. This is never evidence of a failure.
+    Unresolved,
 }
 
 /// The result of a [`Probe`].
@@ -146,6 +148,7 @@ impl fmt::Display for Evidence {
                     Outcome::Answered => ("answered", "probe"),
                     Outcome::Refused => ("refused", "connection"),
                     Outcome::Unanswered => ("did not answer", "probe"),
+                    Outcome::Unresolved => ("got no address in", "look-up"),
                 };
                 let plural = if self.repeats == 1 { "" } else { "s in a row" };
                 write!(formatter, "{target} {verb} {} {noun}{plural}", self.repeats)?;

@@ -44,13 +44,13 @@ impl Tally {
     pub(super) fn count(&mut self, name: String, statement: Statement) {
         self.awaited -= 1;
         match statement {
+            Statement::CannotObserve | Statement::Saw(Outcome::Unresolved) => {}
             // Silence does not confirm a refusal: only a refusal tells a dead process from a paused one.
             Statement::Saw(outcome) if [self.seen, Outcome::Refused].contains(&outcome) => {
                 self.testimony.agreeing.push(name);
             }
             Statement::Saw(_) => self.testimony.dissenting.push(name),
             Statement::Silent => self.testimony.silent.push(name),
-            Statement::CannotObserve => {}
         }
     }
 
@@ -90,7 +90,7 @@ impl fmt::Display for Testimony {
 
 #[cfg(test)]
 mod tests {
-    use super::Outcome::{Answered, Refused, Unanswered};
+    use super::Outcome::{Answered, Refused, Unanswered, Unresolved};
     use super::Statement::{CannotObserve, Saw, Silent};
     use super::*;
 
@@ -124,6 +124,12 @@ mod tests {
         assert!(!after(Refused, 5, &[Saw(Refused), Saw(Answered), Silent, Silent]).is_confirmed);
         assert!(!after(Refused, 2, &[Silent]).is_confirmed);
         assert!(!after(Refused, 5, &[Saw(Refused), Silent, Silent, Silent]).is_confirmed);
+    }
+
+    #[test]
+    fn a_member_that_cannot_resolve_the_name_neither_agrees_nor_dissents() {
+        assert!(!after(Unanswered, 3, &[Saw(Unresolved), Saw(Answered)]).is_confirmed);
+        assert_eq!(after(Unanswered, 3, &[Saw(Unresolved); 2]), after(Unanswered, 3, &[CannotObserve; 2]));
     }
 
     #[test]

@@ -16,7 +16,8 @@ use crate::view::Problem;
 
 /// A question is the name of a process. An answer is two bytes: the place in [`OUTCOMES`], and the number of the member's blind spots.
 const TOPIC_NUMBER: u8 = 128;
-const OUTCOMES: [Outcome; 3] = [Outcome::Answered, Outcome::Refused, Outcome::Unanswered];
+/// A member that does not know a place takes the answer for silence, which confirms nothing.
+const OUTCOMES: [Outcome; 4] = [Outcome::Answered, Outcome::Refused, Outcome::Unanswered, Outcome::Unresolved];
 /// Stands for the number of blind spots of a member that cannot take the leadership.
 const CANNOT_LEAD: u8 = u8::MAX;
 
@@ -137,7 +138,7 @@ impl Witnesses {
     async fn compare<W: Witness>(self, witness: Arc<W>, subject: String) -> (String, Vec<Sighting>) {
         let answers = self.ask(&subject);
         let mut sightings = Vec::new();
-        if matches!(witness.observe(&subject).await, Some(Outcome::Refused | Outcome::Unanswered)) {
+        if witness.observe(&subject).await.is_some_and(|outcome| outcome != Outcome::Answered) {
             let status = self.member.status();
             for (member, answer) in answers.all().await {
                 if let Some((Outcome::Answered, count)) = decode(&answer) {

@@ -16,7 +16,6 @@ use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as 
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tls::{Connector, MaybeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
 use crate::auth::sasl::client::{ScramClient, plain_message};
@@ -81,7 +80,7 @@ impl BrokerClient {
     pub(crate) async fn connect(&self, broker: &RegisterBrokerRecord) -> anyhow::Result<MaybeTls> {
         let Endpoint { host, port, .. } = self.endpoint(broker)?;
         let address = || format!("{}:{port}", shown(host));
-        let socket = TcpStream::connect((&**host, *port)).await;
+        let socket = node::connect(&format!("{host}:{port}")).await;
         let socket = socket.with_context(|| format!("cannot connect to {}", address()))?;
         let mut stream = match &self.tls {
             Some(tls) => {

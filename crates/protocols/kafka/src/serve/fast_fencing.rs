@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use frontend::failure_detector::{
     Evidence, Finding, Monitor, Outcome, Policy, Probe, ProbeResult, Verdict, Witness, Witnesses, probe_port,
 };
-use tokio::net::lookup_host;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::fencing_log::Cause;
@@ -126,12 +125,13 @@ fn is_reached_by(shared: &Shared, broker: i32) -> bool {
 async fn probe_listeners(listeners: &[Endpoint], source: Option<IpAddr>) -> ProbeResult {
     let mut refused = Vec::new();
     for Endpoint { host, port, .. } in listeners {
-        let Ok(Ok(found)) = timeout(PROBE_TIMEOUT, lookup_host((&**host, *port))).await else {
-            return ProbeResult { outcome: Outcome::Unanswered, target: format!("{:?}", shown(host)) };
+        let Ok(found) = node::resolve(&format!("{host}:{port}"), PROBE_TIMEOUT).await else {
+            return ProbeResult { outcome: Outcome::Unresolved, target: format!("{:?}", shown(host)) };
         };
-        let addresses: BTreeSet<SocketAddr> = found.chain(source.map(|source| (source, *port).into())).collect();
+        let addresses: BTreeSet<SocketAddr> =
+            found.into_iter().chain(source.map(|source| (source, *port).into())).collect();
         for address in addresses {
-            match probe_port(address, PROBE_TIMEOUT).await {
+            match probe_port(&address.to_string(), PROBE_TIMEOUT).await {
                 Outcome::Refused => refused.push(address.to_string()),
                 outcome => return ProbeResult { outcome, target: address.to_string() },
             }

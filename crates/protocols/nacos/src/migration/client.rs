@@ -16,7 +16,6 @@ use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use tls::Connector;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 use super::answers::Login;
 use crate::tables::bridge::OldServers;
@@ -309,7 +308,7 @@ impl Server {
     }
 
     async fn connect(&self) -> Result<Sender, Problem> {
-        let socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        let socket = node::connect(&format!("{}:{}", self.host, self.port)).await?;
         socket.set_nodelay(true)?;
         match &self.tls {
             Some(tls) => handshake(tls.connect(&self.host, socket).await?).await,

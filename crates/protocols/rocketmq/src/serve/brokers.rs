@@ -30,7 +30,7 @@ const MESSAGES_MAX: usize = 256;
 /// Whether a broker answers a cheap request within this time.
 pub(super) async fn responds(address: &str, limit: Duration) -> bool {
     let answer = async {
-        let mut stream = TcpStream::connect(address).await?;
+        let mut stream = node::connect(address).await?;
         send(&mut stream, &Frame::request(GET_BROKER_RUNTIME_INFO)).await?;
         // Any answer will do, a refusal too.
         stream.read_u8().await
@@ -178,7 +178,7 @@ fn message(set: &ReplicaSet) -> Option<Frame> {
 async fn tell(address: String, message: Option<Frame>) {
     let Some(message) = message else { return };
     let told = async {
-        let mut stream = TcpStream::connect(&address).await?;
+        let mut stream = node::connect(&address).await?;
         send(&mut stream, &message).await?;
         stream.shutdown().await?;
         // The broker closes the connection once it has read all.

@@ -130,7 +130,7 @@ impl Monitor for Shared {
                 let outcome = probe(&address).await;
                 drop(permit);
                 match outcome {
-                    Outcome::Answered => {}
+                    Outcome::Answered | Outcome::Unresolved => {}
                     Outcome::Unanswered if connected == 0 => suspect(self, &address, VANISHED_TIMEOUT).await,
                     Outcome::Unanswered | Outcome::Refused => {
                         suspect(self, &address, self.settings.disconnect_timeout).await;
@@ -185,8 +185,8 @@ async fn probe(address: &str) -> Outcome {
         Outcome::Answered if brokers::responds(address, PROBE_TIMEOUT).await => Outcome::Answered,
         // The system may have closed the port of a dead process meanwhile.
         Outcome::Answered if probe_port(address, PAUSE).await == Outcome::Refused => Outcome::Refused,
-        Outcome::Answered | Outcome::Unanswered => Outcome::Unanswered,
-        Outcome::Refused => Outcome::Refused,
+        Outcome::Answered => Outcome::Unanswered,
+        outcome => outcome,
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use state::State;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -154,7 +153,7 @@ async fn ask_all(shared: &Shared, names: &[String]) -> Result<Option<Sets>, Stri
 }
 
 async fn ask(address: &str, request: &Frame, limit: usize) -> Result<Sets, Box<dyn std::error::Error + Send + Sync>> {
-    let answer = exchange(&mut TcpStream::connect(address).await?, request, limit).await?;
+    let answer = exchange(&mut node::connect(address).await?, request, limit).await?;
     if answer.code != code::SUCCESS {
         return Err(format!("refused with code {}", answer.code).into());
     }

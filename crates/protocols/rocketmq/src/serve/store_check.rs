@@ -76,6 +76,13 @@ impl Check {
         let mut health = StoreHealth::default();
         let mut connection = None;
         loop {
+            // A failed look-up is no silence of the master.
+            if connection.is_none() && node::resolve(&self.master.1, REQUEST_TIMEOUT).await.is_err() {
+                self.publish(None);
+                sleep(PAUSE).await;
+                continue;
+            }
+
             let answer = timeout(REQUEST_TIMEOUT, self.ask(&mut connection)).await.ok().flatten();
             let (fault, pause) = match answer.map(|answer| json::read::<RuntimeInfo>(&answer.body)) {
                 Some(Ok(info)) => (health.answered(&info.table, Instant::now()), PAUSE),
@@ -91,7 +98,7 @@ impl Check {
     async fn ask(&self, connection: &mut Option<TcpStream>) -> Option<Frame> {
         let mut stream = match connection.take() {
             Some(stream) => stream,
-            None => TcpStream::connect(&self.master.1).await.ok()?,
+            None => node::connect(&self.master.1).await.ok()?,
         };
         let answer = exchange(&mut stream, &Frame::request(GET_BROKER_RUNTIME_INFO), ANSWER_BYTES_MAX).await.ok()?;
         *connection = Some(stream);

@@ -225,7 +225,9 @@ pub(crate) enum Reply {
     Denied(String),
     /// The host refused the connection.
     Refused,
-    /// Anything else: a timeout, a closed connection, an unknown name, `-BUSY`. A command may have run, or may still run.
+    /// The server's name has no known address. The other servers tell whether it runs.
+    Unresolved(String),
+    /// Anything else: a timeout, a closed connection, `-BUSY`. A command may have run, or may still run.
     Failed(String),
 }
 

@@ -225,7 +225,7 @@ impl Observed {
                 self.denial = Some(error);
             }
             Reply::Refused => self.fail(pending, "the port refuses connections", now),
-            Reply::Failed(error) => {
+            Reply::Unresolved(error) | Reply::Failed(error) => {
                 self.fail(pending, &error, now);
                 self.failure = Some(error);
             }

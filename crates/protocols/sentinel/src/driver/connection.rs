@@ -22,6 +22,8 @@ pub(super) enum LinkError {
     #[error("connection refused")]
     Refused,
     #[error("{0}")]
+    Unresolved(node::LookupError),
+    #[error("{0}")]
     Failed(String),
 }
 

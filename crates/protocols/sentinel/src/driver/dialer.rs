@@ -1,7 +1,7 @@
 //! Opening of connections to servers: names, sockets, TLS, and the limit on connections. Knows no command.
 
-use std::io::{self, ErrorKind};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use frontend::failure_detector::Outcome;
 use frontend::{BudgetPermit, Scope};
+use node::Resolver;
 use tls::MaybeTls;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::DriverSettings;
@@ -20,8 +20,6 @@ use super::connection::{Connection, LinkError};
 use super::encryption::connector;
 use crate::controller::Address;
 
-/// The most lookups of names under way. Each holds a thread until the system answers, even after its timeout.
-const LOOKUPS_MAX: usize = 64;
 /// The time for each address of a name but the last, which has all the time that is left.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time for one probe of the failure detector.
@@ -38,7 +36,8 @@ pub(crate) struct Dialer {
     connections: Arc<Semaphore>,
     connections_max: usize,
     reply_bytes: usize,
-    lookups: Arc<Semaphore>,
+    /// It forgets addresses soon: a stranger at an old address must get no password and no command.
+    resolver: Resolver,
     spare_probes: Arc<Semaphore>,
     last_number: Arc<AtomicU64>,
 }
@@ -58,7 +57,7 @@ impl Dialer {
             connections: Arc::new(Semaphore::new(connections_max)),
             connections_max,
             reply_bytes: settings.reply_bytes,
-            lookups: Arc::new(Semaphore::new(LOOKUPS_MAX)),
+            resolver: Resolver::default(),
             spare_probes: Arc::new(Semaphore::new(SPARE_PROBES)),
             last_number: Arc::default(),
         })
@@ -92,9 +91,15 @@ impl Dialer {
     }
 
     /// A new connection, with a number that no other one has. The caller has closed the slot's last one, and limits the time.
-    pub(super) async fn connect(&self, address: &Address, slot: &mut Slot) -> Result<Connection, LinkError> {
+    /// `lookup_timeout` is shorter than that limit, so that a slow look-up is not taken for a silent server.
+    pub(super) async fn connect(
+        &self,
+        address: &Address,
+        slot: &mut Slot,
+        lookup_timeout: Duration,
+    ) -> Result<Connection, LinkError> {
         self.fill(slot)?;
-        self.open_connection(address).await
+        self.open_connection(address, lookup_timeout).await
     }
 
     /// Fills the slot, or waits for one of a few spare sockets. A member that is full of clients must still confirm a death.
@@ -103,8 +108,12 @@ impl Dialer {
     }
 
     /// A new connection, for a caller that holds a slot or a spare socket.
-    pub(super) async fn open_connection(&self, address: &Address) -> Result<Connection, LinkError> {
-        let socket = self.socket(address).await?;
+    pub(super) async fn open_connection(
+        &self,
+        address: &Address,
+        lookup_timeout: Duration,
+    ) -> Result<Connection, LinkError> {
+        let socket = self.socket(address, lookup_timeout).await?;
         socket.set_nodelay(true)?;
         let stream = match &self.encryption {
             Some(encryption) => encryption.connect(&address.host, socket).await?,
@@ -118,16 +127,17 @@ impl Dialer {
     pub(super) async fn probe(&self, address: &Address) -> Outcome {
         let permit = Scope::current().and_then(|scope| scope.connections.admit());
         let _spare = if permit.is_none() { self.spare_probes.acquire().await.ok() } else { None };
-        match timeout(PROBE_TIMEOUT, self.socket(address)).await {
+        match timeout(PROBE_TIMEOUT, self.socket(address, PROBE_TIMEOUT / 2)).await {
             Ok(Ok(_)) => Outcome::Answered,
             Ok(Err(LinkError::Refused)) => Outcome::Refused,
+            Ok(Err(LinkError::Unresolved(_))) => Outcome::Unresolved,
             Ok(Err(_)) | Err(_) => Outcome::Unanswered,
         }
     }
 
     /// The error is [`LinkError::Refused`] only if each address of the name refuses.
-    async fn socket(&self, address: &Address) -> Result<TcpStream, LinkError> {
-        let mut found = self.resolve(address).await?.into_iter().peekable();
+    async fn socket(&self, address: &Address, lookup_timeout: Duration) -> Result<TcpStream, LinkError> {
+        let mut found = self.resolve(address, lookup_timeout).await?.into_iter().peekable();
         let mut problem = LinkError::Refused;
         while let Some(target) = found.next() {
             let connected = if found.peek().is_some() {
@@ -151,24 +161,10 @@ impl Dialer {
     }
 
     /// At least one address. A name is looked up for each connection, since pods move.
-    async fn resolve(&self, Address { host, port }: &Address) -> Result<Vec<SocketAddr>, LinkError> {
+    async fn resolve(&self, Address { host, port }: &Address, limit: Duration) -> Result<Vec<SocketAddr>, LinkError> {
         let Some(port) = u16::try_from(*port).ok().filter(|port| *port != 0) else {
             return Err(LinkError::Failed(format!("no server can have port {port}")));
         };
-        if let Ok(address) = host.parse::<IpAddr>() {
-            return Ok(vec![SocketAddr::new(address, port)]);
-        }
-        let permit = Arc::clone(&self.lookups).acquire_owned().await.expect("the semaphore is never closed");
-        let name = host.clone();
-        let lookup = spawn_blocking(move || {
-            let _permit = permit;
-            (name.as_str(), port).to_socket_addrs()
-        });
-        match lookup.await.map_err(io::Error::other)?.map(Iterator::collect::<Vec<_>>) {
-            Ok(found) if found.is_empty() => {
-                Err(LinkError::Failed(format!("cannot resolve {host}: it has no address")))
-            }
-            found => found.map_err(|error| LinkError::Failed(format!("cannot resolve {host}: {error}"))),
-        }
+        self.resolver.resolve(&format!("{host}:{port}"), limit).await.map_err(LinkError::Unresolved)
     }
 }

@@ -126,7 +126,7 @@ impl Listener {
         access: &Access,
         slot: &mut Slot,
     ) -> Result<(Connection, Value), LinkError> {
-        let mut connection = self.dialer.connect(server, slot).await?;
+        let mut connection = self.dialer.connect(server, slot, node::LOOKUP_TIMEOUT).await?;
         connection.log_in(access).await?;
         let mut pipeline = Pipeline::new(access);
         pipeline.push(&["SUBSCRIBE", CHANNEL]);

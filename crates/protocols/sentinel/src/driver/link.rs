@@ -13,6 +13,9 @@ use super::dialer::Slot;
 use super::liveness::Watch;
 use crate::controller::{Address, Command, Info, Input, Reply};
 
+/// A look-up gets this fraction of a request's timeout. The controller counts the wait as silence until it gets the reply.
+const LOOKUP_SHARE: u32 = 12;
+
 /// One request of the controller.
 pub(super) struct Job {
     /// The command and the number of its connection. `None`: only `INFO`.
@@ -71,6 +74,7 @@ impl ServerLink {
                 match error {
                     LinkError::Denied(reason) => Reply::Denied(reason),
                     LinkError::Refused => Reply::Refused,
+                    LinkError::Unresolved(error) => Reply::Unresolved(error.to_string()),
                     LinkError::Failed(reason) => Reply::Failed(reason),
                 }
             }
@@ -91,7 +95,8 @@ impl ServerLink {
             open
         } else {
             // Few polls connect, so the future of each link stays small.
-            let mut connection = Box::pin(self.dialer.connect(&self.address, &mut self.slot)).await?;
+            let connecting = Box::pin(self.dialer.connect(&self.address, &mut self.slot, job.timeout / LOOKUP_SHARE));
+            let mut connection = connecting.await?;
             connection.log_in(&job.access).await?;
             connection
         };

@@ -154,7 +154,7 @@ impl SetDriver {
                 observed.info = Some((**info).clone());
                 error.clone().or_else(|| info.write_error.clone())
             }
-            Reply::Denied(reason) | Reply::Failed(reason) => Some(reason.clone()),
+            Reply::Denied(reason) | Reply::Unresolved(reason) | Reply::Failed(reason) => Some(reason.clone()),
             Reply::Refused => Some("connection refused".to_owned()),
         };
     }

@@ -283,6 +283,15 @@ async fn a_name_is_resolved_and_the_limit_on_connections_is_no_failure_of_the_se
 }
 
 #[tokio::test]
+async fn a_failed_look_up_is_no_silence() {
+    // The name is too long for a query, so its look-up fails without a name server.
+    let mut link = TestLink::start(&Address::new(&"m".repeat(64), 6379));
+    link.ask(None, LONG);
+    let reply = link.reply().await;
+    assert!(matches!(&reply, Reply::Unresolved(reason) if reason.starts_with("cannot resolve mmm")), "{reply:?}");
+}
+
+#[tokio::test]
 async fn links_count_in_the_budget_take_half_at_most_and_keep_their_place() {
     let share = ConnectionBudget::new(4, 1, "Raise it").share();
     Scope::new("sentinel", Arc::clone(&share), LONG).enter();

@@ -28,13 +28,14 @@ impl Shared {
         let access = Access::of(&set.options);
         let mut slot = Slot::default();
         let _spare = self.dialer.spare_unless_filled(&mut slot).await;
+        let limit = Duration::from_millis(set.options.down_after_milliseconds / 2);
+        let limit = limit.clamp(PROBE_TIMEOUT_MIN, PROBE_TIMEOUT_MAX);
         let probe = async {
-            let mut connection = self.dialer.open_connection(address).await?;
+            let mut connection = self.dialer.open_connection(address, limit / 2).await?;
             connection.log_in(&access).await?;
             connection.info(&access).await
         };
-        let limit = Duration::from_millis(set.options.down_after_milliseconds / 2);
-        timeout(limit.clamp(PROBE_TIMEOUT_MIN, PROBE_TIMEOUT_MAX), probe).await.ok()
+        timeout(limit, probe).await.ok()
     }
 }
 
@@ -48,6 +49,7 @@ impl Witness for Shared {
             Some(Ok(info)) if info.write_error.is_some() => Outcome::Unanswered,
             Some(Ok(_) | Err(LinkError::Denied(_))) => Outcome::Answered,
             Some(Err(LinkError::Refused)) => Outcome::Refused,
+            Some(Err(LinkError::Unresolved(_))) => Outcome::Unresolved,
             Some(Err(LinkError::Failed(_))) | None => Outcome::Unanswered,
         })
     }

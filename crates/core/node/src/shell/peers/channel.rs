@@ -4,14 +4,14 @@ use std::io;
 use std::time::Duration;
 
 use tls::{MaybeTls, MutualTls};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::handshake::HandshakeError;
-use crate::Encryption;
+use crate::{Encryption, Resolver};
 
-/// Timeout for resolving a host name.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for resolving a host name. A slower answer serves the next attempt.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for connecting to one resolved address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the TLS handshake.
@@ -37,10 +37,13 @@ pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option
     routes.collect()
 }
 
-/// Connects to a peer. Each resolved address gets its own timeout. Resolving gets a longer one, because the system
-/// waits for seconds before it fails over to the next DNS server.
-pub(super) async fn dial(route: &Route, encryption: Option<&Encryption>) -> Result<MaybeTls, HandshakeError> {
-    let found = timeout(RESOLVE_TIMEOUT, lookup_host(&route.address)).await.map_err(|_| HandshakeError::TimedOut)??;
+/// Connects to a peer. Each resolved address gets its own timeout.
+pub(super) async fn dial(
+    route: &Route,
+    resolver: &Resolver,
+    encryption: Option<&Encryption>,
+) -> Result<MaybeTls, HandshakeError> {
+    let found = resolver.resolve(&route.address, RESOLVE_TIMEOUT).await.map_err(io::Error::from)?;
     let mut problem = HandshakeError::Broken(io::Error::other("host name not found"));
     for address in found {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {

@@ -19,7 +19,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use settings::{SettingKey, milliseconds, seconds};
 use tls::Connector;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 use super::Name;
 use crate::serve::lists::fingerprint;
@@ -159,7 +158,7 @@ impl Link {
     async fn connect(&self) -> Result<Sender, Cause> {
         let host = self.url.host().unwrap_or_default().trim_matches(['[', ']']);
         let port = self.url.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let socket = TcpStream::connect((host, port)).await?;
+        let socket = node::connect(&format!("{host}:{port}")).await?;
         socket.set_nodelay(true)?;
         match &self.tls {
             Some(tls) => handshake(tls.connect(host, socket).await?).await,

@@ -116,8 +116,9 @@ async fn check(shared: &Shared, target: &Target, streak: usize) -> usize {
     let (kind, counter) = if is_http { ("HTTP", &naming.http_checks) } else { ("TCP", &naming.tcp_checks) };
     counter.fetch_add(1, Ordering::Relaxed);
     let (healthy, evidence) = match probe(&target.address, &target.cluster, settings.check_timeout).await {
-        Ok(evidence) => (true, evidence),
-        Err(evidence) => (false, evidence),
+        Some(Ok(evidence)) => (true, evidence),
+        Some(Err(evidence)) => (false, evidence),
+        None => return 0,
     };
     let streak = if healthy == target.is_healthy { 0 } else { streak + 1 };
     if streak < settings.check_times {

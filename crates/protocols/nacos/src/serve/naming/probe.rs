@@ -1,13 +1,15 @@
 //! Probes of one persistent instance, by TCP or HTTP. Knows no earlier result and no other instance.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use hyper::Request;
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, USER_AGENT};
 use hyper_util::rt::TokioIo;
+use node::Resolver;
 use registry::{Address, CheckKind, Cluster};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 
 /// The longest head of a response that is read.
 const HEAD_BYTES: usize = 16 << 10;
@@ -18,6 +20,9 @@ const METADATA_SERVICES: [IpAddr; 3] = [
     IpAddr::V6(Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254)),
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
+
+/// Clients choose the names, so their look-ups get threads of their own. An instance without a name in DNS is probed at its last address.
+static RESOLVER: LazyLock<Resolver> = LazyLock::new(Resolver::lasting);
 
 /// Checks the settings of a cluster before they are stored.
 pub(super) fn validate(cluster: &Cluster) -> Result<(), String> {
@@ -30,13 +35,16 @@ pub(super) fn validate(cluster: &Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Probes an instance. Both results hold the evidence.
-pub(super) async fn probe(address: &Address, cluster: &Cluster, timeout: Duration) -> Result<String, String> {
+/// Probes an instance. Both results hold the evidence. `None`: its name has no known address, which says nothing about its health.
+pub(super) async fn probe(address: &Address, cluster: &Cluster, timeout: Duration) -> Option<Result<String, String>> {
     let port = cluster.check_port.unwrap_or(address.port);
     let host = address.ip.trim_matches(['[', ']']);
+    let evidence = |text: String| format!("{}:{port}: {text}", address.ip);
+    let Ok(port) = u16::try_from(port) else { return Some(Err(evidence("invalid port".to_owned()))) };
+    let found = RESOLVER.resolve(&format!("{host}:{port}"), timeout).await.ok()?;
+
     let probed = async {
-        let port = u16::try_from(port).map_err(|_| "invalid port".to_owned())?;
-        let stream = connect(host, port).await?;
+        let stream = connect(found).await?;
         if cluster.check() != CheckKind::Http {
             return Ok("connected".to_owned());
         }
@@ -50,8 +58,7 @@ pub(super) async fn probe(address: &Address, cluster: &Cluster, timeout: Duratio
     };
     let result = tokio::time::timeout(timeout, probed).await;
     let result = result.unwrap_or_else(|_| Err(format!("no answer within {} ms", timeout.as_millis())));
-    let evidence = |text: String| format!("{}:{port}: {text}", address.ip);
-    result.map(evidence).map_err(evidence)
+    Some(result.map(evidence).map_err(evidence))
 }
 
 /// Clients choose the addresses. Link-local ones lead to the metadata services of clouds, and no instance has one.
@@ -63,9 +70,9 @@ fn is_allowed(ip: IpAddr) -> bool {
     !is_local && !METADATA_SERVICES.contains(&ip.to_canonical())
 }
 
-async fn connect(host: &str, port: u16) -> Result<TcpStream, String> {
+async fn connect(found: Vec<SocketAddr>) -> Result<TcpStream, String> {
     let mut failure = "the name has no address".to_owned();
-    for address in lookup_host((host, port)).await.map_err(|error| error.to_string())? {
+    for address in found {
         if !is_allowed(address.ip()) {
             failure = "link-local, multicast, unspecified and cloud metadata addresses are not checked".to_owned();
             continue;
@@ -128,6 +135,13 @@ mod tests {
         for ip in ["10.0.0.1", "127.0.0.1", "100.100.100.1", "fd00::1"] {
             assert!(is_allowed(ip.parse().unwrap()), "{ip}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_failed_look_up_is_no_result() {
+        // The name is too long for a query, so its look-up fails without a name server.
+        let address = Address::new(&"m".repeat(64), 80, "DEFAULT");
+        assert_eq!(probe(&address, &Cluster::default(), Duration::from_secs(3600)).await, None);
     }
 
     #[test]

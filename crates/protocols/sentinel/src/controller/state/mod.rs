@@ -15,7 +15,9 @@ use super::leadership::Leadership;
 use super::observed::{Done, Observed, Sample};
 use super::quorum::Quorum;
 use super::sentinels::Sentinels;
-use super::{Action, Address, Change, Command, Info, Input, Options, Output, Record, Server, Topology, Turn, lag};
+use super::{
+    Action, Address, Change, Command, Info, Input, Options, Output, Record, Reply, Server, Topology, Turn, lag,
+};
 
 /// The wait before a server gets a command again that it has rejected.
 const COMMAND_RETRY: Duration = Duration::from_secs(1);
@@ -123,6 +125,10 @@ impl Controller {
                 self.adopt(*topology);
             }
             Input::Reply(address, reply) => {
+                let reply = match reply {
+                    Reply::Unresolved(error) if !self.is_missed(&address) => Reply::Denied(error),
+                    reply => reply,
+                };
                 self.note_life(&address, &reply);
                 if let Some(observed) = self.servers.get_mut(&address) {
                     observed.take(reply, self.turn, now, &self.options);

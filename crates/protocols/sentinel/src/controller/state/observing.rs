@@ -8,6 +8,20 @@ use crate::controller::{Action, Address, Info, Reply, Server, Turn};
 const PING_BYTES: u64 = 14;
 
 impl Controller {
+    /// Whether a server is known to be gone without asking it: the row says so, or the servers that answer have no link with it.
+    ///
+    /// A failed look-up counts as silence only then. DNS may be down, but a stopped container loses its name too.
+    pub(super) fn is_missed(&self, address: &Address) -> bool {
+        let master = &self.topology.master;
+        if *address != master.address {
+            let is_down = self.topology.replica(address).is_some_and(|replica| replica.is_down);
+            let is_listed = self.listed_replicas().any(|(listed, _)| listed == address);
+            return is_down || (self.info(master).is_some() && !is_listed);
+        }
+        let mut answering = self.topology.replicas.iter().filter(|replica| self.info(replica).is_some()).peekable();
+        master.is_down || (answering.peek().is_some() && !answering.any(|replica| self.is_linked_to_master(replica)))
+    }
+
     /// Looks for signs of the master's life in a reply, before the reply replaces the last one.
     pub(super) fn note_life(&mut self, address: &Address, reply: &Reply) {
         if *address == self.topology.master.address {

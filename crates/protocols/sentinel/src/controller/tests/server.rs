@@ -32,6 +32,8 @@ pub(super) enum Access {
     /// A firewall refuses connections.
     Rejected,
     WrongPassword,
+    /// No member can resolve its name.
+    Unresolved,
 }
 
 /// An RDB file.
@@ -132,7 +134,7 @@ impl Model {
     /// The answer of the other members to the leader's question about this server.
     pub(super) fn testimony(&self, is_refused: bool) -> Input {
         let is_confirmed = match if self.is_open_to_followers { Access::Open } else { self.access } {
-            Access::Cut => !is_refused,
+            Access::Cut | Access::Unresolved => !is_refused,
             Access::Rejected => true,
             Access::Open | Access::WrongPassword => self.is_dead || (self.is_hung && !is_refused),
         };

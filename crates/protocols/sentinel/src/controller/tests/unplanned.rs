@@ -89,6 +89,32 @@ fn a_replica_that_rejects_the_test_of_its_link_delays_no_failover() {
 }
 
 #[test]
+fn a_new_leader_that_cannot_resolve_names_keeps_an_idle_master_and_its_replicas() {
+    for unresolved in [0..1, 1..2, 0..3] {
+        let mut world = World::new(2);
+        world.is_writing = false;
+        world.servers[unresolved.clone()].iter_mut().for_each(|server| server.access = Access::Unresolved);
+        world.depose();
+        world.elect();
+        world.run_quickly(world.options.failover_timeout * 2);
+        assert_eq!((world.master(), &world.commands[..]), (0, &[][..]), "{unresolved:?}: {:?}", world.records);
+        assert!(world.row.servers().all(|server| !server.is_down), "{unresolved:?}");
+        assert!(world.obstacle().ends_with("cannot resolve"), "{unresolved:?}: {}", world.obstacle());
+    }
+}
+
+#[test]
+fn a_server_that_loses_its_name_with_its_process_is_down() {
+    for index in 0..2 {
+        let mut world = World::new(2);
+        world.kill(index);
+        world.servers[index].access = Access::Unresolved;
+        let is_down = |world: &World| world.row.replica(&address(index)).is_some_and(|server| server.is_down);
+        world.until(seconds(10), is_down);
+    }
+}
+
+#[test]
 fn a_wrong_password_is_an_obstacle() {
     let mut world = World::new(1);
     world.servers[0].access = Access::WrongPassword;

@@ -271,6 +271,7 @@ impl World {
         let Some(server) = self.servers.get_mut(index) else { return Some(Reply::Refused) };
         match server.access {
             Access::Cut => return None,
+            Access::Unresolved => return Some(Reply::Unresolved("cannot resolve".to_owned())),
             Access::Rejected => return Some(Reply::Refused),
             _ if server.is_dead => return Some(Reply::Refused),
             _ if server.is_hung => return None,

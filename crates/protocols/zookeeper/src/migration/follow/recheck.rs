@@ -8,7 +8,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use frontend::live::ImportStatus;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use zookeeper_data::ServerFolder;
@@ -42,7 +41,7 @@ pub(crate) async fn check_source(finished: &ImportStatus) -> Result<String, Stri
         }
         let mut asked = JoinSet::new();
         for address in addresses.split_terminator(',').map(str::to_owned) {
-            asked.spawn(timeout(CONNECT_TIMEOUT, async { TcpStream::connect(&address).await.ok().map(|_| address) }));
+            asked.spawn(timeout(CONNECT_TIMEOUT, async { node::connect(&address).await.ok().map(|_| address) }));
         }
         if let Some(address) = asked.join_all().await.into_iter().flatten().flatten().min() {
             return Err(format!("the ZooKeeper server at {address} runs again"));

@@ -26,6 +26,7 @@ mod reading;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -50,7 +51,7 @@ use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
 use crate::handle::Shared;
 use crate::questions::PeerSender;
 use crate::shell::snapshots::store::Store;
-use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Slot, Slots};
+use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Resolver, Slot, Slots};
 use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
 use member::wire::{encode_frame, encode_frames};
 use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
@@ -82,6 +83,8 @@ pub(in crate::shell) struct Transport {
     /// Limits the warnings about refused peers, which dial again and again.
     refusals: LogThrottle,
     encryption: Option<Encryption>,
+    /// It keeps addresses without a limit of time, since the handshake shows which member is there.
+    resolver: Resolver,
     /// The configured peer addresses, by member ID. They are a fallback for the addresses in the membership.
     hints: BTreeMap<u64, String>,
     peer_set: ArcSwap<PeerSet>,
@@ -123,6 +126,7 @@ impl Transport {
             folder,
             release,
             encryption: options.encryption.clone(),
+            resolver: Resolver::lasting(),
             identities: Arc::new(identities.into()),
             refusals: LogThrottle::default(),
             hints: others.map(|member| (id_of(member.id), member.peer.clone())).collect(),
@@ -265,9 +269,10 @@ impl Transport {
             match listener.accept().await {
                 Ok((stream, address)) => {
                     let transport = self.clone();
-                    let slot = self.handshakes.take(address.ip()).await;
+                    let source = address.ip().to_canonical();
+                    let slot = self.handshakes.take(source).await;
                     self.tasks().spawn(async move {
-                        if let Err(problem) = transport.serve_inbound(stream, slot).await {
+                        if let Err(problem) = transport.serve_inbound(stream, source, slot).await {
                             debug!("peer connection from {address} ended: {problem}");
                         }
                     });
@@ -312,7 +317,12 @@ impl Transport {
     }
 
     /// Serves one inbound connection, from its handshake to its end.
-    async fn serve_inbound(self: Arc<Self>, socket: TcpStream, slot: Slot) -> Result<(), HandshakeError> {
+    async fn serve_inbound(
+        self: Arc<Self>,
+        socket: TcpStream,
+        source: IpAddr,
+        slot: Slot,
+    ) -> Result<(), HandshakeError> {
         let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::TimedOut)??;
         drop(slot);
         let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
@@ -321,6 +331,9 @@ impl Transport {
             Purpose::Lane(lane) => lane,
             Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
         };
+
+        // A member that starts while DNS is down has no other way to learn where its peers are.
+        self.resolver.suggest(&peer.address().peer, source);
         let mut generation = self.establish(&peer, lane, Direction::Inbound, release, || {});
         peer.is_up.notify_waiters();
         let ended = tokio::select! {
@@ -401,7 +414,7 @@ impl Transport {
         purpose: Purpose,
         newest: bool,
     ) -> Result<(MaybeTls, Release), HandshakeError> {
-        let mut stream = channel::dial(route, self.encryption.as_ref()).await?;
+        let mut stream = channel::dial(route, &self.resolver, self.encryption.as_ref()).await?;
         let handshake = Handshake {
             ensemble: self.ensemble.clone(),
             ensemble_id: self.peer_set.load().membership.ensemble_id,
