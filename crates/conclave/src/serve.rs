@@ -173,6 +173,7 @@ async fn start(
     told_to_stop: &watch::Receiver<bool>,
 ) -> anyhow::Result<node::Running> {
     let admin_listener = bind(&configuration.listen_on(ADMIN).expect(REQUIRED)).await?.listen()?;
+    crate::preflight::refuse_loopback_name(configuration).await?;
     let encryption = configuration.encryption().context("peers.tls_*")?;
     let access = configuration.access_options()?;
     let admin = Arc::new(Admin::new(admin_options(configuration, scopes, encryption.clone(), access, &servers.stop)));

@@ -3,6 +3,7 @@
 //! | module | checks |
 //! |---|---|
 //! | [`ports`] | `ports`, `address`, `port-range` |
+//! | [`loopback`] | `address` |
 //! | [`names`] | `names` |
 //! | [`folder`] | `folder` |
 //! | [`disk`] | `filesystem`, `room`, `sync` |
@@ -19,6 +20,7 @@ mod disk;
 mod finding;
 mod folder;
 mod import;
+mod loopback;
 mod names;
 mod peers;
 mod ports;
@@ -36,6 +38,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::finding::size;
 use self::finding::{Check, Finding, Severity};
+pub(crate) use self::loopback::refuse_loopback_name;
 use crate::config::{self, Configuration};
 use crate::terminal::{self, Style};
 

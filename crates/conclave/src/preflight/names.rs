@@ -5,9 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::lookup_host;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
 use super::finding::{Check, Finding};
 use super::ports;
@@ -20,12 +18,8 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     let mut lookups = JoinSet::new();
     for (host, key) in hosts(&configuration) {
         lookups.spawn(async move {
-            let problem = match timeout(TIMEOUT, lookup_host((host.as_str(), 0))).await {
-                Ok(Ok(_)) => return None,
-                Ok(Err(problem)) => problem.to_string(),
-                Err(_) => format!("no answer within {TIMEOUT:?}"),
-            };
-            Some(judge(&host, &key, &problem))
+            let problem = node::resolve(&format!("{host}:0"), TIMEOUT).await.err()?;
+            Some(judge(&host, &key, &problem.reason))
         });
     }
     lookups.join_all().await.into_iter().flatten().collect()

@@ -10,7 +10,7 @@ use admin::time_format;
 use admin::{MembersReport, Report, UpgradeReport};
 use anyhow::Context as _;
 use hyper::{Request, header};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -38,7 +38,7 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     let admin = &member.addresses[ADMIN];
     let peer = &member.addresses[PEER];
     // A name that cannot be resolved is told by the check `names`.
-    if lookup_host(admin).await.is_err() {
+    if node::resolve(admin, node::LOOKUP_TIMEOUT).await.is_err() {
         return Vec::new();
     }
     let report: Report = match get_json(admin, "/status").await {
@@ -75,11 +75,12 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
 
 /// The usual time of a connection to `address`.
 async fn round_trip(address: &str) -> io::Result<Duration> {
+    let found = node::resolve(address, node::LOOKUP_TIMEOUT).await?;
     let begin = Instant::now();
     let mut times = Vec::new();
     while times.len() < ROUND_TRIPS && (times.is_empty() || begin.elapsed() < TIMEOUT) {
         let start = Instant::now();
-        timeout(TIMEOUT, TcpStream::connect(address)).await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+        timeout(TIMEOUT, TcpStream::connect(&found[..])).await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
         times.push(start.elapsed());
     }
     times.sort_unstable();

@@ -7,9 +7,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use frontend::{Listen, ListenError};
-use tokio::net::{TcpSocket, lookup_host};
+use node::{BoundPort, LOOKUP_TIMEOUT, Resolver};
 
 use super::finding::{Check, Finding};
+use super::loopback;
 use super::sockets::{self, Process};
 use crate::config::{Binding, Configuration, Port, common, ports};
 use crate::deferred_start;
@@ -42,7 +43,7 @@ pub(super) fn listens(configuration: &Configuration) -> Vec<ListenAddress> {
 }
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(loopback::check(&configuration, &Resolver::default()).await);
     for place in listens(&configuration) {
         if let Some((address, problem)) = try_to_bind(&place.address).await {
             let used = problem.kind() == ErrorKind::AddrInUse;
@@ -70,20 +71,13 @@ fn is_awaited(configuration: &Configuration, place: &ListenAddress) -> bool {
 /// The address that cannot be bound, and why. A name that cannot be resolved is told by the check `names`.
 async fn try_to_bind(address: &str) -> Option<(SocketAddr, io::Error)> {
     let mut problem = None;
-    for address in lookup_host(address).await.ok()? {
-        match bind(address) {
-            Ok(()) => return None,
+    for address in node::resolve(address, LOOKUP_TIMEOUT).await.ok()? {
+        match BoundPort::at(address) {
+            Ok(_) => return None,
             Err(error) => problem = Some((address, error)),
         }
     }
     problem
-}
-
-/// Binds as a start does, and lets go at once.
-fn bind(address: SocketAddr) -> io::Result<()> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)
 }
 
 fn judge(place: &ListenAddress, problem: io::Error, holder: Option<Process>) -> Finding {
