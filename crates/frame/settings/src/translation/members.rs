@@ -12,10 +12,13 @@ pub fn machine(text: &str) -> Result<String, String> {
     host.ok_or_else(|| format!("{text:?} is no host name or address of a machine. Write it without a port"))
 }
 
-/// The host that stands for every interface of this host's family.
+/// The host that stands for every interface, with IPv4 and IPv6.
+pub const EVERY_INTERFACE: &str = "[::]";
+
+/// The host on which a member listens in place of a server in Go or Java. For those, `0.0.0.0` takes IPv6 too.
 #[must_use]
-pub fn every_interface(host: &str) -> &'static str {
-    if host.starts_with('[') { "[::]" } else { "0.0.0.0" }
+pub fn dual_stack(host: &str) -> &str {
+    if is_any(host) { EVERY_INTERFACE } else { host }
 }
 
 /// This port on each host. Members on one machine get the following ports, the same in every file.

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 
 pub use authorities::{SYSTEM_AUTHORITIES, system_authorities};
 pub use document::{Document, LOOPBACK_HOST, ListedMember};
-pub use members::{every_interface, machine, on_hosts};
+pub use members::{EVERY_INTERFACE, dual_stack, machine, on_hosts};
 pub use request_limits::{REQUEST_BYTES_MAX, raise_request_limits};
 pub use setting::{SourceSetting, SourceSettings};
 pub use values::{Address, host_of, is_any, is_loopback, milliseconds, note, whole, yes_or_no};

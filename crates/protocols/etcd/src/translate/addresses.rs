@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use settings::translation::{
-    Address, Document, LOOPBACK_HOST, ListedMember, SourceSettings, host_of, is_any, is_loopback,
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSettings, dual_stack, host_of, is_any, is_loopback,
 };
 
 use super::Arguments;
@@ -280,7 +280,7 @@ fn pages(settings: &SourceSettings, document: &mut Document<'_>) {
             Ok(Url { is_encrypted: Some(true), address }) => document.remarks.push(format!(
                 "--listen-metrics-urls: https://{address} is ignored, because etcd.metrics_listen does not support TLS"
             )),
-            Ok(url) => plain.push(url.address.to_string()),
+            Ok(url) => plain.push(Address::on(dual_stack(&url.address.host), url.address.port).to_string()),
             Err(problem) => document.refuse(setting, &problem),
         }
     }
@@ -305,6 +305,7 @@ fn listened(settings: &SourceSettings, flag: &str, default: u16, document: &mut 
         if is_loopback(&address.host) && !address.host.starts_with(['[', '1']) {
             LOOPBACK_HOST.clone_into(&mut address.host);
         }
+        let address = Address::on(dual_stack(&address.host), address.port);
         if !addresses.contains(&address) {
             addresses.push(address);
         }
@@ -312,10 +313,6 @@ fn listened(settings: &SourceSettings, flag: &str, default: u16, document: &mut 
     if addresses.is_empty() {
         return vec![Address::on(LOOPBACK_HOST, default)];
     }
-    let is_of_4 = |address: &Address| !address.host.starts_with('[');
-    let covers = |other: &Address, address: &Address| {
-        let is_wider = !is_of_4(other) || (is_of_4(address) && !address.is_any());
-        other != address && other.port == address.port && other.is_any() && is_wider
-    };
+    let covers = |other: &Address, address: &Address| other != address && other.port == address.port && other.is_any();
     addresses.iter().filter(|address| !addresses.iter().any(|other| covers(other, address))).cloned().collect()
 }

@@ -60,7 +60,7 @@ fn a_line_of_flags_keeps_its_addresses_and_limits() {
     assert_eq!([stated("member"), stated("ensemble"), stated("data")], ["b", "etcd-cluster", "/var/lib/etcd/conclave"]);
     assert_eq!(translated.members("peer"), ["10.0.0.1:2380", "10.0.0.2:2380"]);
     assert_eq!(translated.members("etcd"), ["10.0.0.1:2379", "b.example:2379"]);
-    assert_eq!(stated("listen.etcd"), "0.0.0.0:2379,0.0.0.0:4001");
+    assert_eq!(stated("listen.etcd"), "[::]:2379,[::]:4001");
     let times = ["timing.heartbeat", "timing.election_min", "timing.election_max"].map(stated);
     assert_eq!(times, ["50ms", "500ms", "1000ms"]);
     let etcd = options(&translated);
@@ -148,7 +148,7 @@ fn the_same_interfaces_are_listened_on_and_new_ports_are_for_this_machine() {
         ("http://10.0.0.5:2379,http://127.0.0.1:2379", "10.0.0.5:2379,127.0.0.1:2379"),
         ("http://localhost:2379,http://127.0.0.1:2379", "127.0.0.1:2379"),
         ("http://127.0.0.1:4001,http://10.0.0.5:2379", "127.0.0.1:4001,10.0.0.5:2379"),
-        ("http://0.0.0.0:2379,http://10.0.0.5:2379", "0.0.0.0:2379"),
+        ("http://0.0.0.0:2379,http://10.0.0.5:2379", "[::]:2379"),
         ("http://[::1]:2379,http://[fd00::5]:2379,", "[::1]:2379,[fd00::5]:2379"),
     ] {
         let translated = check(&format!("--listen-client-urls {urls} --advertise-client-urls http://10.0.0.5:2379"));
@@ -197,7 +197,7 @@ fn an_address_that_nobody_reaches_is_asked_for() {
     assert!(refused(line).contains("--host=HOST"), "{}", refused(line));
     let translated = attempt(&Arguments { host: Some("m1.example".to_owned()), ..of_flags(line) }).unwrap();
     assert_eq!(translated.members("etcd"), ["m1.example:2379"]);
-    assert_eq!(translated.get("listen.etcd").as_deref(), Some("0.0.0.0:2379"));
+    assert_eq!(translated.get("listen.etcd").as_deref(), Some("[::]:2379"));
     let listed = refused("--name a --initial-cluster a=http://h:1,b=http://0.0.0.0:1");
     assert!(listed.contains("members cannot connect to b at 0.0.0.0:1"), "{listed}");
 }
@@ -323,7 +323,7 @@ fn a_refusal_names_the_flag_that_it_is_about() {
 fn for_a_live_import_the_members_leave_the_ports_of_etcd_alone() {
     let cluster =
         "--initial-cluster a=http://h1:2380,b=http://h1:7271,c=http://h2:2380 --initial-cluster-state existing";
-    for (name, listened) in [("a", "0.0.0.0:7272"), ("b", "0.0.0.0:7273"), ("c", "0.0.0.0:7271")] {
+    for (name, listened) in [("a", "[::]:7272"), ("b", "[::]:7273"), ("c", "[::]:7271")] {
         let line = format!("--name {name} --listen-peer-urls http://0.0.0.0:2380 {cluster}");
         let translated = attempt(&Arguments { live: true, ..of_flags(&line) }).unwrap();
         assert_eq!(translated.members("peer"), ["h1:7272", "h1:7273", "h2:7271"]);

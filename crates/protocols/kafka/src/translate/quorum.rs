@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use settings::translation::{Address, Document, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, host_of};
+use settings::translation::{
+    Address, Document, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, dual_stack, host_of,
+};
 
 use super::Arguments;
 use super::listener::Listener;
@@ -161,8 +163,7 @@ fn cluster_id(
 /// Brokers and other members are served on the interface on which the controller served both.
 fn listen(listener: &Listener, own: usize, document: &mut Document<'_>) {
     let peer = document.members[own].peer.clone();
-    let is_wide = listener.bound.is_any() && !peer.host.starts_with('[');
-    let host = if is_wide { "0.0.0.0" } else { &listener.bound.host };
+    let host = dual_stack(&listener.bound.host);
     document.put("kafka.listener_name", &listener.name);
     document.put("listen.kafka", &Address::on(host, listener.bound.port).to_string());
     let is_alone = document.members.len() == 1;

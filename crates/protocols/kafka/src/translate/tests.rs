@@ -69,7 +69,7 @@ fn a_controller_keeps_its_address_and_its_rules() {
     );
     assert_eq!(translated.members("kafka"), ["one:9093", "two:9093", "three:9093"]);
     assert_eq!(translated.members("peer"), ["one:7271", "two:7271", "three:7271"]);
-    assert_states(&translated, &[("member", "m2"), ("listen.kafka", "0.0.0.0:9093"), ("peers.tls_key", "m2.key")]);
+    assert_states(&translated, &[("member", "m2"), ("listen.kafka", "[::]:9093"), ("peers.tls_key", "m2.key")]);
     let settings: &Settings = translated.section.values();
     let rules = Rules {
         session_timeout: std::time::Duration::from_secs(18),

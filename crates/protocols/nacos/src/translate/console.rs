@@ -1,6 +1,6 @@
 //! The web console, in the place of that of a Nacos server. A stranger gets the role `monitor`, which shows no data.
 
-use settings::translation::{Address, Document, SourceSettings, every_interface, host_of, on_hosts};
+use settings::translation::{Address, Document, EVERY_INTERFACE, SourceSettings, dual_stack, host_of, on_hosts};
 
 use super::{find, flag};
 
@@ -22,7 +22,7 @@ pub(super) fn translate(settings: &SourceSettings, document: &mut Document<'_>) 
     let hosts: Vec<&str> = document.members.iter().map(|member| member.peer.host.as_str()).collect();
     let [admin, encrypted] = [ADMIN_PORT, TLS_PORT].map(|port| on_hosts(&hosts, port).swap_remove(own));
     let stated = find(settings, "server.address").and_then(|setting| host_of(&setting.value));
-    let host = stated.as_deref().unwrap_or_else(|| every_interface(&admin.host));
+    let host = stated.as_deref().map_or(EVERY_INTERFACE, dual_stack);
     // The console asks the other members at this address.
     let listened = Address::on(host, admin.port);
     document.put("listen.admin", &listened.to_string());

@@ -1,7 +1,9 @@
 //! The members of the ensemble, from `cluster.conf` or `nacos.member.list`, and the ports of this one.
 
 use settings::text;
-use settings::translation::{Address, Document, LOOPBACK_HOST, SourceSettings, every_interface, host_of, is_any};
+use settings::translation::{
+    Address, Document, EVERY_INTERFACE, LOOPBACK_HOST, SourceSettings, dual_stack, host_of, is_any,
+};
 
 use super::{Arguments, find, flag};
 
@@ -32,9 +34,9 @@ pub(super) fn translate(
     document.list_members("nacos", &servers, &[], place);
     let listened = match find(settings, "server.address") {
         Some(setting) => host_of(&setting.value).ok_or_else(|| format!("{}: must be a host", setting.shown()))?,
-        None => every_interface(&servers[place].host).to_owned(),
+        None => EVERY_INTERFACE.to_owned(),
     };
-    document.listen("nacos", &[&listened], servers[place].port);
+    document.listen("nacos", &[dual_stack(&listened)], servers[place].port);
     Ok(())
 }
 

@@ -31,7 +31,7 @@ fn each_server_gets_the_same_members_in_any_order_of_its_list() {
         "10.0.0.2:8850,10.0.0.2:8848,10.0.0.1:8858",
     ];
     for (list, host, member, listened) in
-        [(lists[0], "10.0.0.1", "m1", "0.0.0.0:8858"), (lists[1], "10.0.0.2:8850", "m3", "0.0.0.0:8850")]
+        [(lists[0], "10.0.0.1", "m1", "[::]:8858"), (lists[1], "10.0.0.2:8850", "m3", "[::]:8850")]
     {
         let translated = attempt("server.port=8848\n", Some(list), &["--host", host]).unwrap();
         assert_eq!(translated.members("nacos"), ["10.0.0.1:8858", "10.0.0.2:8848", "10.0.0.2:8850"]);
@@ -72,7 +72,7 @@ fn the_placeholders_of_a_container_get_their_values_from_options() {
     assert!(["-DAUTH=", "-DDAYS="].iter().all(|option| refusal.contains(option)), "{refusal}");
     let translated = attempt(properties, None, &["-Dserver.port=8850", "-DAUTH=true", "-DDAYS=9"]).unwrap();
     let stated = ["listen.nacos", "nacos.authentication", "nacos.history_days"].map(|key| translated.get(key).unwrap());
-    assert_eq!(stated, ["0.0.0.0:8850", "true", "90"]);
+    assert_eq!(stated, ["[::]:8850", "true", "90"]);
     assert!(!translated.text.contains("unknown"), "{}", translated.text);
 }
 
@@ -174,7 +174,7 @@ fn each_setting_that_the_reference_names_as_a_counterpart_fills_its_key() {
 fn the_console_is_open_where_that_of_nacos_was() {
     let with = |properties: &str| attempt(properties, Some("a\nb:8848\nb:8858"), &["--host", "b:8858"]).unwrap();
     let plain = with(PLAIN);
-    assert_eq!(["listen.admin", "admin.anonymous_role"].map(|key| plain.get(key).unwrap()), ["0.0.0.0:7282", "local"]);
+    assert_eq!(["listen.admin", "admin.anonymous_role"].map(|key| plain.get(key).unwrap()), ["[::]:7282", "local"]);
     assert_eq!(plain.members("admin")[2], "b:7282");
     let tls = ["enableTls=true", "certChainFile=file:c.pem", "certPrivateKey=k.pem", "trustCollectionCertFile=ca.pem"];
     let tls = tls.map(|line| format!("nacos.remote.server.rpc.tls.{line}\n")).concat();

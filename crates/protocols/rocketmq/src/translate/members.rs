@@ -1,7 +1,8 @@
 //! The members of the ensemble, from the list of controllers or from the command line, and the ports of this one.
 
 use settings::translation::{
-    Address, Document, LOOPBACK_HOST, SourceSettings, every_interface, host_of, is_any, is_loopback, machine, on_hosts,
+    Address, Document, EVERY_INTERFACE, LOOPBACK_HOST, SourceSettings, dual_stack, host_of, is_any, is_loopback,
+    machine, on_hosts,
 };
 
 use super::{Arguments, encryption};
@@ -42,8 +43,8 @@ fn list(settings: &SourceSettings, arguments: &Arguments, document: &mut Documen
     let servers = on_hosts(&hosts, port);
     let host = hosts[own];
     document.list_members(PROTOCOL_NAME, &servers, &names, own);
-    let usual = if controllers.is_some() && is_loopback(host) { host } else { every_interface(host) };
-    document.listen(PROTOCOL_NAME, &[bound.as_deref().unwrap_or(usual)], servers[own].port);
+    let usual = if controllers.is_some() && is_loopback(host) { host } else { EVERY_INTERFACE };
+    document.listen(PROTOCOL_NAME, &[bound.as_deref().map_or(usual, dual_stack)], servers[own].port);
     document
         .remarks
         .push("members.rocketmq serves as name server and as controller. Neither asks for a password".to_owned());

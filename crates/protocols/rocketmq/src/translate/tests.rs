@@ -50,7 +50,7 @@ fn a_name_server_keeps_its_port_and_its_guards() {
         assert_eq!(translated.members("rocketmq"), ["10.0.0.1:9000", "10.0.0.2:9000"]);
     }
     let alone = attempt(&[], &[]).unwrap();
-    assert_eq!(stated(&alone, ["listen.rocketmq", "listen.peer"]), ["0.0.0.0:9876", "127.0.0.1:7271"]);
+    assert_eq!(stated(&alone, ["listen.rocketmq", "listen.peer"]), ["[::]:9876", "127.0.0.1:7271"]);
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn controllers_become_the_members_and_the_previous_controllers() {
         assert_eq!((&*ensemble, &member), ("group1", &translated.members("name")[1]));
         assert_eq!(previous, "mq-0.example:9878;mq-1.example:9878;mq-2.example:9878");
     }
-    assert_eq!(attempt(&[&embedded], &["--port", "9001"]).unwrap().get("listen.rocketmq").unwrap(), "0.0.0.0:9001");
+    assert_eq!(attempt(&[&embedded], &["--port", "9001"]).unwrap().get("listen.rocketmq").unwrap(), "[::]:9001");
 }
 
 #[test]

@@ -3,11 +3,14 @@
 use std::collections::BTreeSet;
 
 use settings::translation::{
-    Address, Document, LOOPBACK_HOST, SourceSettings, every_interface, host_of, is_any, is_loopback, machine, on_hosts,
+    Address, Document, EVERY_INTERFACE, LOOPBACK_HOST, SourceSettings, host_of, is_any, is_loopback, machine, on_hosts,
 };
 
 use super::file::{Line, lossy, number};
 use super::{Arguments, NAME, is_yes};
+
+/// The `*` of `bind`.
+const EVERY_IPV4: &str = "0.0.0.0";
 
 const CLIENT_PORT: u16 = 26379;
 
@@ -60,8 +63,8 @@ fn bound_hosts(lines: &[Line]) -> Result<(Vec<String>, Vec<String>), String> {
     let Some(line) = lines.iter().rfind(|line| line.name == "bind") else { return Ok(Default::default()) };
     let words = line.arguments.iter().take_while(|word| !word.starts_with(b"#")).map(|word| lossy(word));
     let host = |word: String| match word.strip_prefix('-').unwrap_or(&word) {
-        "*" => Some("0.0.0.0".to_owned()),
-        "::*" => Some("[::]".to_owned()),
+        "*" => Some(EVERY_IPV4.to_owned()),
+        "::*" => Some(EVERY_INTERFACE.to_owned()),
         "" => None,
         host => host_of(host),
     };
@@ -141,7 +144,10 @@ fn listened_hosts<'a>(
     is_protected: bool,
     document: &mut Document<'_>,
 ) -> Vec<&'a str> {
-    let every = every_interface(own);
+    // Redis binds each family by itself, and both by default.
+    let has_both =
+        bound.is_empty() || [EVERY_IPV4, EVERY_INTERFACE].iter().all(|any| bound.iter().any(|host| host == any));
+    let every = if has_both || own.starts_with('[') { EVERY_INTERFACE } else { EVERY_IPV4 };
     let preferred = [every, own].into_iter().find(|wanted| bound.iter().any(|host| host == wanted));
     let other = || bound.iter().find(|host| !is_loopback(host)).or(bound.first()).map(String::as_str);
     let mut hosts = vec![preferred.or_else(other).unwrap_or(every)];

@@ -54,7 +54,7 @@ fn a_rewritten_file_gives_its_members_and_no_secret() {
     let translated = attempt(&lines, &[]).unwrap();
     assert_eq!(translated.members("sentinel"), ["10.0.0.1:26379", "10.0.0.2:26380", "10.0.0.3:26379"]);
     let keys = ["member", "listen.sentinel", "sentinel.password_file", "sentinel.connections"];
-    assert_eq!(stated(&lines, &[], keys), ["m2", "0.0.0.0:26380", "sentinel.password", "4064"]);
+    assert_eq!(stated(&lines, &[], keys), ["m2", "[::]:26380", "sentinel.password", "4064"]);
     let text = translated.text;
     assert!(!text.contains("hidden") && text.contains("--sets") && text.contains("masterauth: ignored"), "{text}");
     assert_eq!(text.matches("known-replica: no effect").count(), 1, "{text}");
@@ -72,7 +72,7 @@ fn the_files_of_all_sentinels_on_one_machine_give_the_same_members() {
         assert_eq!(moved.members("sentinel"), ["127.0.0.1:6000", "127.0.0.1:6001", "127.0.0.1:6002"]);
         assert_eq!(moved.members("peer"), ["127.0.0.1:7271", "127.0.0.1:7272", "127.0.0.1:7273"]);
         assert_eq!(moved.get("member").unwrap(), name);
-        assert_eq!(moved.get("listen.sentinel").unwrap(), format!("0.0.0.0:{}", own + 1000));
+        assert_eq!(moved.get("listen.sentinel").unwrap(), format!("[::]:{}", own + 1000));
     }
 }
 
@@ -84,11 +84,12 @@ fn the_port_is_open_only_where_it_was() {
         ("bind 127.0.0.1 127.0.0.2\n", "127.0.0.1:26379,127.0.0.2:26379", "127.0.0.1:26379"),
         ("bind 127.0.0.1 ::\n", "127.0.0.1:26379", "127.0.0.1:26379"),
         ("bind 127.0.0.1 10.0.0.2\nprotected-mode yes\n", "127.0.0.1:26379", "10.0.0.2:26379"),
-        ("bind * -::*\n", "0.0.0.0:26379", "127.0.0.1:26379"),
+        ("bind * -::*\n", "[::]:26379", "127.0.0.1:26379"),
+        ("bind *\n", "0.0.0.0:26379", "127.0.0.1:26379"),
         ("bind fd00::2\n", "[fd00::2]:26379", "[fd00::2]:26379"),
         ("protected-mode yes\n", "127.0.0.1:26379", "127.0.0.1:26379"),
-        ("protected-mode yes\nrequirepass x\n", "0.0.0.0:26379", "127.0.0.1:26379"),
-        ("sentinel announce-ip s.example\nsentinel announce-port 7\n", "0.0.0.0:26379", "s.example:7"),
+        ("protected-mode yes\nrequirepass x\n", "[::]:26379", "127.0.0.1:26379"),
+        ("sentinel announce-ip s.example\nsentinel announce-port 7\n", "[::]:26379", "s.example:7"),
     ] {
         let translated = attempt(lines, &[]).unwrap();
         assert_eq!(translated.get("listen.sentinel").unwrap(), listened, "{lines}");
@@ -157,10 +158,10 @@ fn encrypted_connections_stay_encrypted() {
     let keys =
         ["listen.sentinel", "sentinel.tls_mode", "sentinel.tls_client_authorities", "sentinel.tls_client_optional"];
     for (lines, expected) in [
-        ("port 0\ntls-port 7\n", ["0.0.0.0:7", "required", "/ca.pem", ""]),
-        ("port 0\ntls-port 7\ntls-auth-clients NO\n", ["0.0.0.0:7", "required", "", ""]),
-        ("tls-port 7\ntls-auth-clients optional\n", ["0.0.0.0:26379", "optional", "/ca.pem", "true"]),
-        ("", ["0.0.0.0:26379", "", "", ""]),
+        ("port 0\ntls-port 7\n", ["[::]:7", "required", "/ca.pem", ""]),
+        ("port 0\ntls-port 7\ntls-auth-clients NO\n", ["[::]:7", "required", "", ""]),
+        ("tls-port 7\ntls-auth-clients optional\n", ["[::]:26379", "optional", "/ca.pem", "true"]),
+        ("", ["[::]:26379", "", "", ""]),
     ] {
         assert_eq!(stated(&format!("{CERTIFICATES}{lines}"), &[], keys), expected, "{lines}");
     }

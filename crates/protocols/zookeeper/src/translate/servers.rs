@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use settings::translation::{
-    Address, Document, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, every_interface, host_of, is_any,
+    Address, Document, EVERY_INTERFACE, LOOPBACK_HOST, ListedMember, SourceSetting, SourceSettings, dual_stack,
+    host_of, is_any,
 };
 
 use super::{is_on, number, open_port};
@@ -43,7 +44,7 @@ fn server(number: u64, value: &str) -> Option<Server> {
     let client = match client {
         None => None,
         Some(client) if client.contains(':') => Some(Address::read(client)?),
-        Some(port) => Some(Address::on(every_interface(&peer.host), port.parse().ok()?)),
+        Some(port) => Some(Address::on(EVERY_INTERFACE, port.parse().ok()?)),
     };
     Some(Server { number, peer, is_observer, client })
 }
@@ -81,9 +82,7 @@ pub(super) fn translate(settings: &SourceSettings, own: Option<u64>, host: Optio
     for server in &mut servers {
         let is_own = server.number == number;
         if is_own && server.client.is_none() {
-            server.client = client.clone().map(|client| {
-                if client.is_any() { Address::on(every_interface(&server.peer.host), client.port) } else { client }
-            });
+            server.client.clone_from(&client);
         }
         if is_own {
             // A line without a host does not open more than the key allows.
@@ -149,7 +148,7 @@ fn own_number(servers: &[Server], own: Option<u64>, document: &mut Document<'_>)
 /// Where this server listens for clients in plain text, by the keys for that.
 fn client_port(settings: &SourceSettings, document: &mut Document<'_>) -> Option<Address> {
     let port = port(open_port(settings, "clientPort")?, document)?;
-    let host = listened_host(settings, "clientPortAddress", document).unwrap_or_else(|| "0.0.0.0".to_owned());
+    let host = listened_host(settings, "clientPortAddress", document).unwrap_or_else(|| EVERY_INTERFACE.to_owned());
     Some(Address { host, port })
 }
 
@@ -175,7 +174,7 @@ fn port(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u16> {
 fn listen(settings: &SourceSettings, server: &mut Server, host: Option<&str>, document: &mut Document<'_>) {
     let listens_everywhere = is_on(settings, "quorumListenOnAllIPs", document) || server.peer.is_any();
     if listens_everywhere {
-        let everywhere = Address::on(every_interface(&server.peer.host), server.peer.port);
+        let everywhere = Address::on(EVERY_INTERFACE, server.peer.port);
         document.put("listen.peer", &everywhere.to_string());
     }
     match host {
@@ -186,19 +185,18 @@ fn listen(settings: &SourceSettings, server: &mut Server, host: Option<&str>, do
             server.number, server.peer
         )),
     }
-    listen_for_clients(settings, server.client.as_ref(), &server.peer, document);
+    listen_for_clients(settings, server.client.as_ref(), document);
 }
 
 /// ZooKeeper may have a plain port, an encrypted one, both or none; here there always is one.
-fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, peer: &Address, document: &mut Document<'_>) {
+fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, document: &mut Document<'_>) {
     let secure = open_port(settings, "secureClientPort").and_then(|setting| port(setting, document)).map(|port| {
         let host = listened_host(settings, "secureClientPortAddress", document);
-        let host = host.filter(|host| !is_any(host)).unwrap_or_else(|| every_interface(&peer.host).to_owned());
-        Address { host, port }.to_string()
+        Address::on(host.as_deref().map_or(EVERY_INTERFACE, dual_stack), port).to_string()
     });
     match (plain, secure) {
         (Some(plain), secure) => {
-            document.put("listen.zookeeper", &plain.to_string());
+            document.listen("zookeeper", &[dual_stack(&plain.host)], plain.port);
             if let Some(secure) = secure {
                 document.put("zookeeper.tls_listen", &secure);
             }
@@ -227,7 +225,7 @@ fn alone(settings: &SourceSettings, host: Option<String>, document: &mut Documen
     let stated = client.as_ref().filter(|client| !client.is_any()).map(|client| client.host.clone());
     let host = host.or(stated).unwrap_or_else(|| LOOPBACK_HOST.to_owned());
     let peer = Address { host, port: PEER_PORT };
-    listen_for_clients(settings, client.as_ref(), &peer, document);
+    listen_for_clients(settings, client.as_ref(), document);
     close_to_members(&peer, document);
     "m1".clone_into(&mut document.member);
     let client = Address::on(&peer.host, reached_at(settings, client.as_ref()).unwrap_or(CLIENT_PORT));

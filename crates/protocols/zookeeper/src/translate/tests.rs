@@ -62,7 +62,7 @@ fn an_ensemble_keeps_its_hosts_ports_and_limits() {
     assert_eq!(translated.members("id"), ["1", "2"]);
     let expected = [["one.example:2888", "two.example:2889"], ["one.example:2182", "two.example:2183"]];
     assert_eq!(addresses(&translated), expected);
-    assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2183");
+    assert_eq!(stated(&translated, "listen.zookeeper"), "[::]:2183");
     let options = &zookeeper(&translated).options;
     assert_eq!(options.session_bounds(), (6000, 60_000));
     assert_eq!((options.listener.connections_per_address, options.listener.max_request_bytes), (7, 0x3f_ffff));
@@ -87,7 +87,7 @@ fn a_server_alone_becomes_an_ensemble_of_one() {
     assert_eq!(options.words.iter().collect::<Vec<_>>(), ["srvr"], "as there without a whitelist");
     assert_eq!(options.session_bounds(), (6000, 60_000), "as there without tickTime");
     let listened = ["listen.zookeeper", "listen.admin"].map(|key| stated(&translated, key));
-    assert_eq!(listened, ["0.0.0.0:2181", "127.0.0.1:7281"]);
+    assert_eq!(listened, ["[::]:2181", "127.0.0.1:7281"]);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn an_own_line_without_an_address_asks_for_one() {
     assert!(refused(text, None).contains("--host=HOST"));
     let translated = attempt(text, None, Some("10.0.0.1")).unwrap();
     assert_eq!(addresses(&translated).map(|of_each| of_each[0].clone()), ["10.0.0.1:2888", "10.0.0.1:2181"]);
-    assert_eq!(["member", "listen.peer"].map(|key| stated(&translated, key)), ["m1", "0.0.0.0:2888"]);
+    assert_eq!(["member", "listen.peer"].map(|key| stated(&translated, key)), ["m1", "[::]:2888"]);
     assert!(refused(text, Some(2)).contains("server.1=0.0.0.0:2888: members cannot connect to this address"));
 }
 
@@ -132,7 +132,7 @@ fn addresses_and_numbers_that_cannot_be_are_refused() {
 #[test]
 fn an_encrypted_port_in_the_line_of_a_server_is_named() {
     let translated = check("dataDir=d\nserver.1=10.0.0.1:2888:3888;2181;2281\n", None);
-    assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2181");
+    assert_eq!(stated(&translated, "listen.zookeeper"), "[::]:2181");
     let text = &translated.text;
     assert!(text.contains("its TLS port for clients is ignored: set secureClientPort"), "{text}");
 }
@@ -153,7 +153,7 @@ fn the_dynamic_file_is_read() {
     let translated = check("dataDir=d\ndynamicConfigFile=/opt/zookeeper/conf/zoo.cfg.dynamic\n", Some(2));
     let expected = [["10.0.0.1:2888", "10.0.0.2:2888"], ["10.0.0.1:2181", "10.0.0.2:2182"]];
     assert_eq!(addresses(&translated), expected);
-    assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2182");
+    assert_eq!(stated(&translated, "listen.zookeeper"), "[::]:2182");
     assert_eq!(zookeeper(&translated).options.advertised_addresses.as_deref(), Some("members"));
     let silent = check("dataDir=d\nclientPort=2181\nreconfigEnabled=true\nserver.1=h:2888:3888\n", Some(1));
     assert_eq!(zookeeper(&silent).options.advertised_addresses.as_deref(), Some("none"));
@@ -225,7 +225,7 @@ fn encryption_is_taken_over_and_never_dropped() {
         let translated = check(&format!("{text}{mode}"), None);
         let files = zookeeper(&translated).options.listener.tls.settings(Path::new("/")).unwrap();
         assert_eq!((files.certificate, files.clients), ("/k.pem".into(), clients));
-        assert_eq!(stated(&translated, "listen.zookeeper"), "0.0.0.0:2281");
+        assert_eq!(stated(&translated, "listen.zookeeper"), "[::]:2281");
     }
     let translated = check(&text.replace(".pem", ".jks"), None);
     assert_eq!(zookeeper(&translated).options.listener.tls.certificate.as_deref(), Some("/k.pem"));
@@ -250,7 +250,7 @@ fn a_server_with_only_an_encrypted_port_gets_no_plain_one() {
     for closed in ["", "clientPort=0\n", "clientPort=0\nclient.portUnification=true\n"] {
         let translated = check(&format!("{text}{closed}"), Some(1));
         let keys = ["listen.zookeeper", "zookeeper.tls_required"].map(|key| stated(&translated, key));
-        assert_eq!(keys, ["0.0.0.0:2281", "true"], "{closed}");
+        assert_eq!(keys, ["[::]:2281", "true"], "{closed}");
         assert_eq!(translated.members("zookeeper"), ["one.example:2281"]);
         assert_eq!(translated.section.check(), [""; 0], "{closed}");
         assert_eq!(zookeeper(&translated).tls_listen, None);
@@ -258,7 +258,7 @@ fn a_server_with_only_an_encrypted_port_gets_no_plain_one() {
     for plain in ["clientPort=2181\n", "clientPort=0\nserver.1=one.example:2888:3888;2181\n"] {
         let translated = check(&format!("{text}{plain}"), Some(1));
         let keys = ["listen.zookeeper", "zookeeper.tls_listen"].map(|key| stated(&translated, key));
-        assert_eq!(keys, ["0.0.0.0:2181", "0.0.0.0:2281"], "{plain}");
+        assert_eq!(keys, ["[::]:2181", "[::]:2281"], "{plain}");
         assert_eq!(translated.members("zookeeper"), ["one.example:2181"]);
     }
     let plain = check("dataDir=d\nclientPort=2181\nsecureClientPort=0\n", None);
@@ -271,7 +271,7 @@ fn for_a_live_import_the_members_leave_the_ports_of_the_servers_alone() {
     let text = "dataDir=d\nclientPort=2181\nquorumListenOnAllIPs=true\nserver.1=h1:2888:3888\nserver.2=h2:2888:3888\n";
     let translated = live(text).unwrap();
     assert_eq!(addresses(&translated), [["h1:7271", "h2:7271"], ["h1:2181", "h2:2181"]]);
-    assert_eq!(stated(&translated, "listen.peer"), "0.0.0.0:7271");
+    assert_eq!(stated(&translated, "listen.peer"), "[::]:7271");
     assert!(zookeeper(&translated).awaits_import);
     assert!(live("dataDir=d\nclientPort=2181\n").err().unwrap().contains("a standalone server has no live import"));
     assert!(live(&format!("{text}sslQuorum=true\n")).err().unwrap().contains("a live import does not support TLS"));
