@@ -14,7 +14,7 @@ const ADMIN: ClientPort = ClientPort { name: "admin", title: "admin", port: 7281
 /// The port for other members, where the original still holds its own.
 pub(super) const PEER_PORT: u16 = 7271;
 
-/// The only data folder to which the systemd unit lets a member write.
+/// The data folder that the systemd unit makes for its user.
 const UNIT_FOLDER: &str = "/var/lib/conclave";
 
 /// This machine, where it is to be reached by itself alone.
@@ -169,8 +169,7 @@ impl<'a> Document<'a> {
         self.keep_new_ports_closed(&addresses);
         if !Path::new(&self.data).starts_with(UNIT_FOLDER) {
             self.remarks.push(format!(
-                "data = {}: the systemd unit cannot write there. Use {UNIT_FOLDER}, or give the folder to the user conclave and add \
-                 it to ReadWritePaths=",
+                "data = {}: the systemd unit cannot write there. Use {UNIT_FOLDER}, or give the folder to the user conclave",
                 self.data
             ));
         }

@@ -2,7 +2,6 @@
 //! and the dashboard ask for.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::process::Command;
 
 use conclave_e2e::ensemble::Ensemble;
@@ -20,7 +19,6 @@ const MONITORING: &str = include_str!("../../../../../docs/monitoring.md");
 const FIRST_CLUSTER: &str = include_str!("../../../../../docs/first-cluster.md");
 const DOCKERFILE: &str = include_str!("../../../../../packaging/Dockerfile");
 const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
-const BACKUP: &str = include_str!("../../../../../docs/backup.md");
 
 /// How the names of metrics begin.
 const PREFIXES: [&str; 8] = ["conclave_", "etcd_", "kafka_", "rocketmq_", "nacos_", "eureka_", "sentinel_", "redis_"];
@@ -153,9 +151,8 @@ fn the_chart_has_the_same_alerts() {
 }
 
 #[test]
-fn the_unit_may_write_to_the_folders_of_the_manual() {
+fn the_unit_makes_the_data_folder_of_the_example() {
     assert_eq!(value(EXAMPLE, "data = "), format!("/var/lib/{}", value(UNIT, "StateDirectory=")));
-    assert!(Path::new(value(BACKUP, "folder = ")).starts_with(value(UNIT, "ReadWritePaths=-")));
 }
 
 /// One member of the example has no quorum, and does not listen on 127.0.0.1.
