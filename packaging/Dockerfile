@@ -3,12 +3,6 @@
 # `cargo xtask package image` needs no Docker. It takes ENV, USER, VOLUME, EXPOSE, ENTRYPOINT and CMD from the last stage.
 
 FROM rust:1.95-bookworm AS build
-# No version is pinned, because Debian removes old ones.
-# hadolint ignore=DL3008
-RUN apt-get update \
-    && apt-get install --yes --no-install-recommends musl-tools \
-    && rm -rf /var/lib/apt/lists/* \
-    && rustup target add "$(uname -m)-unknown-linux-musl"
 WORKDIR /conclave
 COPY . .
 RUN cargo xtask package static

@@ -61,8 +61,6 @@ fn layer(staging: &Staging, program: &Program, user: &str, folder: &Path) -> any
         ("etc/ssl/certs/ca-certificates.crt", roots.join("\n")),
         ("etc/passwd", format!("conclave:x:{user}:{user}:Conclave:/var/lib/conclave:/sbin/nologin\n")),
         ("etc/group", format!("conclave:x:{user}:\n")),
-        // A static glibc has these two built in.
-        ("etc/nsswitch.conf", "hosts: files dns\n".to_owned()),
     ] {
         fs::write(files.join(file), text)?;
     }

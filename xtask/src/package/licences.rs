@@ -45,9 +45,6 @@ fn section(title: &str, text: &str) -> String {
 
 /// Section 6 of glibc's LGPL asks for a notice, the licence, the library's source, and a way to link the program again.
 fn c_library(toolchain: &Toolchain) -> anyhow::Result<String> {
-    if toolchain.target.ends_with("musl") {
-        return Ok(section("musl, the C library", &read("/usr/share/doc/musl/copyright")?));
-    }
     let library = fs::canonicalize(output(toolchain.gcc().arg("-print-file-name=libc.a"))?.trim())?;
     let owner = output(Command::new("dpkg-query").arg("--search").arg(library))
         .context("the version and the licence of glibc are unknown: make packages on Debian or Ubuntu")?;

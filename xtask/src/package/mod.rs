@@ -32,7 +32,7 @@ const CHART: &str = concat!("conclave-", env!("CARGO_PKG_VERSION"), ".tgz");
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// The files from which the program is built, as git's pathspecs. The program contains its date, so another date means another build.
-const SOURCES: [&str; 6] = ["Cargo.toml", "Cargo.lock", "crates", ":!crates/testing", ":!*/tests/*", ":!*.md"];
+const SOURCES: [&str; 7] = ["Cargo.toml", "Cargo.lock", "crates", program::NAME_LOOKUP, ":!crates/testing", ":!*/tests/*", ":!*.md"];
 
 /// The ways to install the program.
 #[derive(Subcommand)]
@@ -41,7 +41,7 @@ pub(crate) enum Package {
     Release(Choice),
     /// Train an instrumented program, and keep its counts for the next packages
     Train,
-    /// Build an archive with a static program for every Linux; with musl if Rust has that target for this machine, else with glibc
+    /// Build an archive with a static program for every Linux
     Static(Choice),
     /// Build a Debian package with the static program
     Deb(Choice),

@@ -19,6 +19,9 @@ use crate::screen::say;
 pub(super) const COMPLETIONS: [(&str, &str); 3] =
     [("bash", "conclave.bash"), ("zsh", "_conclave"), ("fish", "conclave.fish")];
 
+/// The linker's driver compiles this file, which makes glibc's look-ups of names safe in a static program.
+pub(super) const NAME_LOOKUP: &str = "packaging/name_lookup.c";
+
 /// An architecture, named as by Debian and OCI.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Architecture {
@@ -89,30 +92,23 @@ pub(super) struct Toolchain {
 }
 
 impl Toolchain {
-    /// Fails if Debian packages are missing. The target is that of musl if Rust has it. Debian's `musl-gcc` serves only this machine.
+    /// Fails if Debian packages are missing.
     fn find(architecture: Architecture) -> anyhow::Result<Self> {
         let variable = format!("RUSTC_{}", architecture.to_string().to_uppercase());
         let rustc = env::var_os(&variable).or_else(|| env::var_os("RUSTC")).unwrap_or_else(|| "rustc".into());
-        let [musl, glibc] = ["musl", "gnu"].map(|library| {
-            let target = format!("{}-unknown-linux-{library}", architecture.processor());
-            Self { architecture, rustc: rustc.clone(), target }
-        });
-        if architecture == Architecture::NATIVE && musl.print("target-libdir")?.is_dir() {
-            require_packages(&["musl-tools"])?;
-            return Ok(musl);
-        }
+        let target = format!("{}-unknown-linux-gnu", architecture.processor());
+        let toolchain = Self { architecture, rustc, target };
         ensure!(
-            glibc.print("target-libdir")?.is_dir(),
+            toolchain.print("target-libdir")?.is_dir(),
             "Rust has no target {0}: run `rustup target add {0}`, or set {variable} to a rustc that has it",
-            glibc.target
+            toolchain.target
         );
         match architecture {
             _ if architecture == Architecture::NATIVE => {}
             Architecture::Amd64 => require_packages(&["gcc-x86-64-linux-gnu", "libc6-dev-amd64-cross", "qemu-user"])?,
             Architecture::Arm64 => require_packages(&["gcc-aarch64-linux-gnu", "libc6-dev-arm64-cross", "qemu-user"])?,
         }
-        say(&format!("  {architecture}: linking glibc statically"));
-        Ok(glibc)
+        Ok(toolchain)
     }
 
     /// A path that `rustc --print` knows.
@@ -154,8 +150,8 @@ impl Toolchain {
     /// Builds the program with these further flags in a folder of this name, and returns its path.
     fn compile(&self, staging: &Staging, folder: &str, further_flags: &[&str]) -> anyhow::Result<PathBuf> {
         let Self { architecture, target, .. } = self;
-        // Since version 2.34, glibc resolves names by /etc/hosts and DNS without loading a library.
         let mut flags = vec!["-Ctarget-feature=+crt-static".to_owned()];
+        flags.push(format!("-Clink-arg={}", staging.root.join(NAME_LOOKUP).display()));
         flags.push(format!("-Clink-arg=-Wl,-z,max-page-size={}", architecture.page_bytes()));
         // Panics and backtraces name no folder of this machine.
         let home = env::var("CARGO_HOME").or_else(|_| env::var("HOME").map(|home| format!("{home}/.cargo")));
