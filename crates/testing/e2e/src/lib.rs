@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`ensemble`] | an ensemble of real processes, killed and brought back by name |
 //! | [`process`] | processes that are waited for by event and never left behind |
+//! | [`machines`], [`manual`] | machines with a real systemd, and the commands of the manual |
 //! | [`admin`] | asking a member's admin address |
 //! | [`browser`] | headless Chromium as a user of the console |
 //! | [`certificates`] | certificates, made by openssl |
@@ -42,6 +43,8 @@ pub mod fill;
 pub mod java;
 pub mod kafka;
 pub mod load;
+pub mod machines;
+pub mod manual;
 pub mod measure;
 pub mod nacos;
 pub mod process;

@@ -12,6 +12,8 @@ use std::process::Command;
 
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::etcd::server::RealServer as RealEtcd;
+use conclave_e2e::manual::Block;
+pub(crate) use conclave_e2e::manual::blocks;
 use conclave_e2e::process::run;
 use conclave_e2e::zookeeper::server::RealServer as RealZooKeeper;
 use conclave_e2e::{binary, free_addresses, python, search_path};
@@ -30,33 +32,6 @@ const FOLDERS: [&str; 2] = ["docs", "docs/reference"];
 /// The pages that need machines of their own: see [`crate::secure_cluster`].
 const SECURE_CLUSTER: [&str; 4] =
     ["docs/first-cluster.md", "docs/client-logins.md", "docs/operators.md", "docs/certificates.md"];
-
-/// A block of commands on a page.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Block {
-    /// The line of its first command, from 1 on.
-    line: usize,
-    pub(crate) commands: String,
-    /// Why it is not run.
-    pub(crate) reason: Option<String>,
-}
-
-/// All `sh` blocks of a page.
-pub(crate) fn blocks(page: &str) -> Vec<Block> {
-    let lines: Vec<&str> = page.lines().collect();
-    let mut found = Vec::new();
-    for (place, _) in lines.iter().enumerate().filter(|(_, line)| line.trim() == "```sh") {
-        let commands = lines[place + 1..].iter().take_while(|line| line.trim() != "```");
-        let above = place.checked_sub(1).map_or("", |above| lines[above]);
-        let reason = above.strip_prefix("<!-- not run: ").and_then(|rest| rest.strip_suffix(" -->"));
-        found.push(Block {
-            line: place + 2,
-            commands: commands.map(|line| format!("{line}\n")).collect(),
-            reason: reason.map(str::to_owned),
-        });
-    }
-    found
-}
 
 /// The addresses that pages name, and those that the members of this ensemble have.
 fn addresses(ensemble: &Ensemble) -> BTreeMap<String, String> {

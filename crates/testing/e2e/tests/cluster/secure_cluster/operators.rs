@@ -8,8 +8,6 @@ const PAGE: &str = include_str!("../../../../../../docs/operators.md");
 #[test]
 fn an_operator_comes_and_goes_and_a_password_is_rotated() {
     let machines = new_cluster();
-    // `ssh` names the machine in this variable.
-    machines.install("journalctl", r#"exec cat "$MACHINES/$host/log""#);
     let [log_in, add, save, revoke, ask, audit, add_password, remove_password] = steps(PAGE);
     shows(&machines.succeeds(&format!("{log_in}export -p > exported")), &["1 voter may fail"]);
     let all_answer = |code: u16| HOSTS.map(|host| format!("{host} {code}\n")).concat();
