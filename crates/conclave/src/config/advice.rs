@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use frontend::TlsFiles;
+use frontend::{FrontEnd, TlsFiles};
 
 use super::{Configuration, common, offset_conflicts, ports};
 use crate::protocols::FRONT_ENDS;
@@ -72,10 +72,19 @@ pub(super) fn contradictions(configuration: &Configuration) -> Vec<String> {
     }
     found.extend(configuration.console.check());
     found.extend(crate::backup_place::options(configuration).err().map(|problem| format!("{problem:#}")));
-    for &front_end in FRONT_ENDS {
-        found.extend(configuration.protocols.of(front_end).check());
-    }
+    found.extend(FRONT_ENDS.iter().flat_map(|front_end| section_problems(configuration, front_end)));
     found
+}
+
+/// A section that is valid with the protocol's address is valid without it, although it inherits no certificate then. Its values
+/// are still checked, because a leader decides by them.
+fn section_problems(configuration: &Configuration, front_end: &FrontEnd) -> Vec<String> {
+    if configuration.protocols.of(front_end).check().is_empty() {
+        return Vec::new();
+    }
+    let mut served = configuration.clone();
+    served.inherit_tls(front_end.name);
+    served.protocols.of(front_end).check()
 }
 
 /// What must have room for what.

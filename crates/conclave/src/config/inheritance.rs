@@ -14,19 +14,7 @@ impl Configuration {
             .map(|front_end| front_end.name)
             .filter(|name| own.as_ref().is_some_and(|own| own.contains_key(name)))
         {
-            let mode = self.show(&format!("{section}.tls_mode"));
-            let has_port = self.stated.contains(&format!("{section}.tls_listen"));
-            if (mode != "off" || has_port) && self.inherit_certificate(section) {
-                self.default_to(section, "tls_client_authorities", self.tls.client_authorities.clone());
-                // Beside a port for TLS alone, the usual one is meant to be plain. Older keys choose a mode too.
-                let is_chosen = ["tls_required", "tls_on_plain_port"]
-                    .iter()
-                    .any(|key| self.stated.contains(&format!("{section}.{key}")));
-                if mode == "auto" && !has_port && !is_chosen {
-                    self.stated.remove(&format!("{section}.tls_mode"));
-                    self.default_to(section, "tls_mode", Some("required".to_owned()));
-                }
-            }
+            self.inherit_tls(section);
         }
         if self.peers_tls.client_authorities.is_some() {
             self.inherit_certificate("peers");
@@ -40,6 +28,23 @@ impl Configuration {
                 if ports.first().is_some_and(|port| port.protection != Protection::Guarded) {
                     self.default_to(front_end.name, "member_changes", Some("false".to_owned()));
                 }
+            }
+        }
+    }
+
+    /// Fills the keys for TLS in the section of a protocol, as for a member that serves it.
+    pub(super) fn inherit_tls(&mut self, section: &str) {
+        let mode = self.show(&format!("{section}.tls_mode"));
+        let has_port = self.stated.contains(&format!("{section}.tls_listen"));
+        if (mode != "off" || has_port) && self.inherit_certificate(section) {
+            self.default_to(section, "tls_client_authorities", self.tls.client_authorities.clone());
+            // Beside a port for TLS alone, the usual one is meant to be plain. Older keys choose a mode too.
+            let is_chosen = ["tls_required", "tls_on_plain_port"]
+                .iter()
+                .any(|key| self.stated.contains(&format!("{section}.{key}")));
+            if mode == "auto" && !has_port && !is_chosen {
+                self.stated.remove(&format!("{section}.tls_mode"));
+                self.default_to(section, "tls_mode", Some("required".to_owned()));
             }
         }
     }

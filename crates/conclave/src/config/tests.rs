@@ -517,3 +517,9 @@ fn an_open_port_beside_a_guarded_one_gets_a_warning() {
     assert!(warnings("10.0.0.1", guarded).starts_with("open ports beside guarded ones: peer, admin. "));
     assert_eq!([warnings("10.0.0.1", ""), warnings("127.0.0.1", guarded)], ["", ""]);
 }
+
+#[test]
+fn the_section_of_an_unserved_protocol_is_no_error() {
+    let sections = "[tls]\ncertificate = \"c\"\nkey = \"k\"\n[rocketmq]\ntls_client_authorities = \"a\"";
+    assert_eq!(load(&file("", sections)).unwrap().warnings, Vec::<String>::new());
+}
