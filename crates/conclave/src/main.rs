@@ -156,8 +156,10 @@ enum ConfigCommand {
         #[arg(long)]
         markdown: bool,
     },
-    /// Write the files, certificates and passwords of a new, secure cluster
+    /// Write the files, certificates and passwords of a secure cluster. Run it again to add members and protocols, or to renew certificates
     Init(config::init::Arguments),
+    /// Install new certificates or a protocol on a member's machine, and keep the edits there. The scripts of `config init` run it
+    Install(config::install::Arguments),
     #[command(flatten)]
     OfProtocol(commands::OfProtocol<commands::InConfig>),
     /// Check a configuration file
@@ -252,6 +254,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             Ok(())
         }
         Command::Config(ConfigCommand::Init(arguments)) => config::init::run(&arguments),
+        Command::Config(ConfigCommand::Install(arguments)) => runtime()?.block_on(config::install::run(arguments)),
         Command::Config(ConfigCommand::OfProtocol(command)) => command.run(),
         Command::Config(ConfigCommand::Check { config, member }) => check(&config, member.as_deref()),
     }

@@ -5,10 +5,12 @@
 
 mod access;
 mod advice;
+mod edit;
 mod file;
 mod in_force;
 mod inheritance;
 pub(crate) mod init;
+pub(crate) mod install;
 mod keys;
 mod named_files;
 mod ports;

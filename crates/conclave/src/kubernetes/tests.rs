@@ -27,7 +27,7 @@ fn acceptor(folder: &Path, certificate: &str, key: &str, client_authorities: Opt
 /// Answers one request with each status, and repeats its body. The task returns the heads and bodies of the requests.
 async fn server(folder: &Path, statuses: &'static [u16]) -> (Api, JoinHandle<Vec<(String, String)>>) {
     let authority = Authority::new("kubernetes").unwrap();
-    let pair = authority.issue("api", vec!["127.0.0.1".to_owned()]).unwrap();
+    let pair = authority.issue_lasting("api", vec!["127.0.0.1".to_owned()], 30).unwrap();
     for (name, text) in [("ca.crt", authority.own().certificate.as_str()), ("token", "abc\n"), ("namespace", "infra")] {
         std::fs::write(folder.join(name), text).unwrap();
     }

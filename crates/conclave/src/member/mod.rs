@@ -5,6 +5,7 @@
 //! | [`console`] | the same checks and the same file for a member that the console adds |
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
 //! | [`join`] | an empty member's own request to be added |
+//! | [`replace`] | the removal of a lost member whose place a new one takes |
 //! | [`resize`] | the removal of all members above an ID |
 //! | [`show`] | the members as text, and the configuration of one that is new |
 //! | [`template`] | what a new member takes over from the file of another one |
@@ -14,6 +15,7 @@
 mod console;
 pub(crate) mod join;
 mod recover;
+mod replace;
 mod resize;
 mod show;
 mod template;
@@ -26,9 +28,10 @@ use admin::client::{get_json, order};
 use admin::source::Source;
 use admin::{MembersReport, Order, Report};
 use anyhow::{Context as _, bail};
+use settings::translation::{Address, host_of};
 
 use crate::cluster::Cluster;
-use crate::config::{self, ADMIN, PEER, ports};
+use crate::config::{self, ADMIN, Configuration, PEER, ports};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
 
@@ -53,12 +56,18 @@ enum Task {
         /// Name of the member
         name: String,
         #[arg(long = "set", value_name = "KEY=VALUE", help = format!(
-            "Key under [[members]]: peer and admin are required, {}, id, priority and zone are optional", protocols()
+            "Key under [[members]]: peer and admin are required without --host, {}, id, priority and zone are optional", protocols()
         ))]
         settings: Vec<String>,
         /// Keep the member a learner, without a vote, until `conclave member promote`
         #[arg(long)]
         learner: bool,
+        /// Set the member up like that of --config, on this host: with the same ports, [listen] and backup.folder
+        #[arg(long, value_name = "HOST")]
+        host: Option<String>,
+        /// First remove the member with this name and peer address. Its machine must be up, and the member stopped
+        #[arg(long)]
+        replace: bool,
     },
     /// Make a learner a voter, once it has caught up
     Promote {
@@ -117,7 +126,7 @@ fn protocols() -> String {
 }
 
 /// Asks the ensemble and shows what it answers.
-pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
+pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
     if let Task::RecoverMajority { survivor, fence, force, yes } = &arguments.task {
         let choices = recover::Choices { fence: *fence, force: *force, yes: *yes };
         return recover::run(arguments.cluster.config(), survivor, choices).await;
@@ -135,11 +144,15 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
         return Ok(());
     }
+    arguments.task.add_ports_of(like.as_ref())?;
     let source = reachable_member(&found).await?;
     let report: MembersReport = match order_of(&arguments.task)? {
-        Some(what) => {
+        Some(mut what) => {
             check_offsets(&source.admin, &what).await?;
             let credentials = arguments.cluster.credentials()?;
+            if matches!(arguments.task, Task::Add { replace: true, .. }) {
+                replace::make_room(source, credentials.as_ref(), &mut what).await?;
+            }
             order(&source.admin, source.authentication(credentials.as_ref()), "/members", &what).await?
         }
         None => get_json(&source.admin, "/members").await?,
@@ -150,7 +163,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         terminal::print(&show::text(&arguments.task, &report, like.as_ref(), Style::for_output()));
     }
     if let Some(warning) = show::warning(&arguments.task, like.as_ref()) {
-        terminal::print_note(warning);
+        terminal::print_note(&warning);
     }
     Ok(())
 }
@@ -183,7 +196,7 @@ async fn reachable_member(sources: &[Source]) -> anyhow::Result<&Source> {
 fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
     Ok(Some(match task {
         Task::List | Task::Resize { .. } | Task::RecoverMajority { .. } => return Ok(None),
-        Task::Add { name, settings, learner } => {
+        Task::Add { name, settings, learner, .. } => {
             let mut settings = Settings::read(settings)?;
             let peer = settings.take(PEER).with_context(|| missing(name, PEER))?;
             let client = settings.clients();
@@ -218,6 +231,30 @@ fn order_of(task: &Task) -> anyhow::Result<Option<Order>> {
 const ZONE: &str = "zone";
 
 impl Task {
+    /// Turns `--host` into a `--set` for each port of the member `like`. A stated `--set` goes first.
+    fn add_ports_of(&mut self, like: Option<&Configuration>) -> anyhow::Result<()> {
+        let Task::Add { settings, host: Some(host), .. } = self else { return Ok(()) };
+        let like = like.context("--host takes the ports from a member's file: add --config FILE")?;
+        let host = host_of(host).with_context(|| format!("invalid --host {host:?}: leave out the port"))?;
+        let stated = Settings::read(settings)?;
+        for (port, address) in like.own().addresses.iter().filter(|(port, _)| !stated.0.contains_key(**port)) {
+            settings.extend(Address::read(address).map(|own| format!("{port}={}", Address::on(&host, own.port))));
+        }
+        Ok(())
+    }
+
+    /// Whether the member that is added is set up like that of `--config`.
+    fn is_twin(&self) -> bool {
+        matches!(self, Task::Add { host: Some(_), .. })
+    }
+
+    /// The protocols whose addresses an update sets.
+    fn updated_protocols(&self) -> Vec<String> {
+        let Task::Update { settings, .. } = self else { return Vec::new() };
+        let ports = Settings::read(settings).map(|mut settings| settings.clients()).unwrap_or_default();
+        ports.into_keys().filter(|port| port != ADMIN).collect()
+    }
+
     /// The zone of the member that is added.
     fn zone(&self) -> Option<String> {
         let Task::Add { settings, .. } = self else { return None };
@@ -287,7 +324,18 @@ mod tests {
 
     fn add(settings: &[&str]) -> Task {
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        Task::Add { name: "m4".to_owned(), settings, learner: true }
+        Task::Add { name: "m4".to_owned(), settings, learner: true, host: None, replace: false }
+    }
+
+    #[test]
+    fn an_update_of_an_address_says_that_it_opens_no_port() {
+        let warning = |setting: &str| {
+            show::warning(&Task::Update { member: "m1".to_owned(), settings: vec![setting.to_owned()] }, None)
+        };
+        assert!(
+            warning("redis=h:1").unwrap().contains("opens and closes no port. Change members.redis in the file of m1")
+        );
+        assert_eq!(warning("priority=1"), None);
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub(super) fn text(task: &Task, report: &MembersReport, like: Option<&Configurat
     let name = || about().map_or_else(|| "it".to_owned(), |member| member.name.clone());
     match task {
         Task::List | Task::Resize { .. } | Task::RecoverMajority { .. } => list(report, style),
-        Task::Add { .. } => about().map_or_else(String::new, |member| new_member(report, member, like, task.zone())),
+        Task::Add { .. } => about().map_or_else(String::new, |member| new_member(report, member, like, task)),
         Task::Promote { .. } => format!("{} is a voter now.\n", name()),
         Task::Remove { member } => {
             format!("{member} removed from {}; its process stops.\n", report.ensemble)
@@ -29,7 +29,7 @@ pub(super) fn json(task: &Task, report: &MembersReport, like: Option<&Configurat
     let mut value = serde_json::to_value(report).expect("a report has only texts and numbers");
     let about = report.members.iter().find(|member| Some(member.id) == report.about);
     if let (Some(member), Task::Add { .. }) = (about, task) {
-        value["configuration"] = configuration(report, member, like, task.zone()).into();
+        value["configuration"] = configuration(report, member, like, Some(task)).into();
     }
     value.to_string()
 }
@@ -59,12 +59,7 @@ fn line(report: &MembersReport, member: &MemberLine) -> String {
     line
 }
 
-fn new_member(
-    report: &MembersReport,
-    member: &MemberLine,
-    like: Option<&Configuration>,
-    zone: Option<String>,
-) -> String {
+fn new_member(report: &MembersReport, member: &MemberLine, like: Option<&Configuration>, task: &Task) -> String {
     let standing = match member.standing.as_str() {
         "learner" => "a learner: it has no vote until `conclave member promote`",
         _ => "a learner that becomes a voter when it has caught up",
@@ -75,7 +70,7 @@ fn new_member(
          `conclave serve --config FILE`.\n{}",
         member.name,
         member.id,
-        configuration(report, member, like, zone)
+        configuration(report, member, like, Some(task))
     )
 }
 
@@ -85,12 +80,22 @@ const ALONE: &str = "
 # does not use TLS. `conclave member add --config FILE` copies them.
 ";
 
-/// The same for standard error, because standard output usually goes into a file.
-pub(super) fn warning(task: &Task, like: Option<&Configuration>) -> Option<&'static str> {
-    (matches!(task, Task::Add { .. }) && like.is_none()).then_some(
-        "warning: without --config, the new file lists the members only, so the member does not use TLS. Copy the other sections \
-         from another member's file",
-    )
+/// A warning for standard error, because standard output usually goes into a file.
+pub(super) fn warning(task: &Task, like: Option<&Configuration>) -> Option<String> {
+    let keys: Vec<String> = task.updated_protocols().iter().map(|name| format!("members.{name}")).collect();
+    match task {
+        Task::Add { .. } if like.is_none() => Some(
+            "warning: without --config, the new file lists the members only, so the member does not use TLS. Copy the other \
+             sections from another member's file"
+                .to_owned(),
+        ),
+        Task::Update { member, .. } if !keys.is_empty() => Some(format!(
+            "warning: this changes only the list of members, and opens and closes no port. Change {} in the file of {member}, \
+             and restart it. docs/add-protocol.md has the steps for a new protocol",
+            keys.join(" and ")
+        )),
+        _ => None,
+    }
 }
 
 /// The configuration file that a new member starts with.
@@ -98,13 +103,15 @@ pub(super) fn configuration(
     report: &MembersReport,
     member: &MemberLine,
     like: Option<&Configuration>,
-    zone: Option<String>,
+    task: Option<&Task>,
 ) -> String {
     let new = &member.name;
     let mut zones = like.map(Configuration::zones).unwrap_or_default();
-    // A removed member of this name may have been elsewhere.
-    zones.remove(new);
-    zones.extend(zone.map(|zone| (new.clone(), zone)));
+    if !matches!(task, Some(Task::Add { replace: true, .. })) {
+        // A removed member of this name may have been elsewhere.
+        zones.remove(new);
+    }
+    zones.extend(task.and_then(Task::zone).map(|zone| (new.clone(), zone)));
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
         "ensemble = {}\nmember = {}\n{}join = true\n",
@@ -128,7 +135,7 @@ pub(super) fn configuration(
         }
     }
     let Some(like) = like else { return text + ALONE };
-    text + &template::sections(member, like)
+    text + &template::sections(member, like, task.is_some_and(Task::is_twin))
 }
 
 #[cfg(test)]
@@ -163,7 +170,8 @@ mod tests {
 
     #[test]
     fn what_is_printed_for_a_new_member_is_a_file_that_it_can_start_with() {
-        let task = Task::Add { name: "m4".to_owned(), settings: Vec::new(), learner: false };
+        let task =
+            Task::Add { name: "m4".to_owned(), settings: Vec::new(), learner: false, host: None, replace: false };
         let printed = text(&task, &report(), None, Style::for_stream(false));
         let loaded = crate::config::parse(Path::new("folder/m4.toml"), &printed).unwrap();
         let options = loaded.configuration.node_options();
@@ -176,7 +184,8 @@ mod tests {
 
     #[test]
     fn a_new_member_is_configured_like_another_one_but_for_what_is_its_own() {
-        let task = Task::Add { name: "m4".to_owned(), settings: Vec::new(), learner: false };
+        let task =
+            Task::Add { name: "m4".to_owned(), settings: Vec::new(), learner: false, host: None, replace: false };
         let before =
             text(&task, &report(), None, Style::for_stream(false)).replace("member = \"m4\"", "member = \"m1\"");
         let sections = "[listen]\netcd = \"0.0.0.0:2\"\n[timing]\nheartbeat = \"20ms\"\n[backup]\nfolder = \"b\"\nkeep = \"1h\"\n\

@@ -65,8 +65,8 @@ pub(super) fn data(new: &MemberLine, like: Option<&Configuration>) -> String {
     )
 }
 
-/// All sections behind the list of members.
-pub(super) fn sections(new: &MemberLine, like: &Configuration) -> String {
+/// All sections behind the list of members. A twin also gets the keys that are otherwise each member's own choice.
+pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) -> String {
     let is_own_file = |key: &str| Configuration::find(key).is_some_and(KeyDescription::names_own_file);
     let mut values = common(like);
     let mut taken = taken_ports(new, like, &values);
@@ -76,6 +76,12 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration) -> String {
         } else if is_own_file(key) && host(&new.peer) != host(&like.own().addresses[PEER]) {
             // The certificate of the other member is for another host.
             *value = renamed(value, like, new);
+        }
+    }
+    if is_twin {
+        values.extend(like.backup_folder.clone().map(|folder| ("backup.folder".to_owned(), folder)));
+        for (port, list) in &like.listen {
+            values.insert(format!("listen.{port}"), moved(port, list, new, like, &mut taken));
         }
     }
     values.extend(closed_ports(ports(), new, like));

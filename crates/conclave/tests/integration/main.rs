@@ -3,6 +3,7 @@
 mod crash_sites;
 mod etcd_client;
 mod healing;
+mod init_again;
 mod kit;
 mod kubernetes;
 mod preflight;

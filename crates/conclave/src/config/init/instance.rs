@@ -6,18 +6,18 @@ use anyhow::{Context as _, bail, ensure};
 use settings::translation::Address;
 
 use super::CONSOLE_PORT;
+use crate::config::edit::PORT_OFFSET_MOST;
 use crate::config::{Port, ports};
 
 // A description here would replace that of the command.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub(super) struct Instance {
     /// Write a further cluster for the same machines, which runs as the systemd unit conclave@NAME
     #[arg(long = "instance", id = "instance", value_name = "NAME", value_parser = parse_name)]
     pub(super) name: Option<String>,
-    /// Add this number to each port, such as 100 for the second cluster and 200 for the third
-    // A higher one would move Sentinel's port among those that Linux gives to outgoing connections.
-    #[arg(long, value_name = "NUMBER", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=6000))]
-    port_offset: u16,
+    /// Add this number to each port, such as 100 for the second cluster and 200 for the third [default: 0]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(PORT_OFFSET_MOST)))]
+    pub(super) port_offset: Option<u16>,
 }
 
 /// These characters need no escape in the name of a unit, a path or a script.
@@ -30,6 +30,10 @@ fn parse_name(text: &str) -> Result<String, String> {
 }
 
 impl Instance {
+    fn offset(&self) -> u16 {
+        self.port_offset.unwrap_or(0)
+    }
+
     fn named(&self, usual: &str, separator: char) -> String {
         self.name.as_ref().map_or_else(|| usual.to_owned(), |name| format!("{usual}{separator}{name}"))
     }
@@ -49,12 +53,12 @@ impl Instance {
 
     /// The address on `host` of the port with this usual number.
     pub(super) fn address(&self, host: &str, usual: u16) -> String {
-        Address::on(host, usual + self.port_offset).to_string()
+        Address::on(host, usual + self.offset()).to_string()
     }
 
     /// Refuses an offset that moves one of the `served` ports to a port of a cluster without an offset.
     pub(super) fn check(&self, served: &[Port]) -> anyhow::Result<()> {
-        let offset = self.port_offset;
+        let offset = self.offset();
         let usual = numbers(ports(), 0)?;
         for (number, name) in numbers(served.iter().copied(), offset)? {
             if let Some(other) = usual.get(&number).filter(|_| offset > 0) {
@@ -69,7 +73,7 @@ impl Instance {
     /// An instance may have the usual ports, if it is the only cluster on its machines.
     pub(super) fn warning(&self) -> Option<String> {
         let text = "this instance has the usual ports: beside another cluster, it needs --port-offset";
-        (self.name.is_some() && self.port_offset == 0).then(|| text.to_owned())
+        (self.name.is_some() && self.offset() == 0).then(|| text.to_owned())
     }
 
     /// Refuses an instance with the usual data folder, to which its unit cannot write.

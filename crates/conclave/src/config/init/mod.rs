@@ -1,159 +1,213 @@
-//! `conclave config init`: writes the files, certificates and first passwords of a secure cluster. Each protocol describes its part, so it
-//! knows none by name.
+//! `conclave config init`: writes the files, certificates and first passwords of a secure cluster. A later run in the same folder adds
+//! members and protocols, and renews certificates. Each protocol describes its part, so it knows none by name.
+//!
+//! The files of the folder are its only state, so a run continues from those of any version, and from the operator's edits.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | [`folder`] | reads the files, and saves all changes or none |
+//! | [`members`] | the configuration files |
+//! | [`credentials`] | the CAs, certificates and passwords |
+//! | [`certificates`] | signs |
+//! | [`instance`] | the paths and ports of a further cluster |
+//! | [`scripts`] | the scripts for the machines |
+//! | [`summary`] | the next commands for the operator |
 
 pub(crate) mod certificates;
+mod credentials;
+mod folder;
 mod instance;
+mod members;
+mod scripts;
+mod summary;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::Write as _;
 use std::net::Ipv6Addr;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use admin::shell_word;
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use frontend::FrontEnd;
-use frontend::access::Setup;
 use settings::translation::{host_of, is_any, is_loopback};
 
-use self::certificates::{Authority, Pair};
+use self::credentials::Credentials;
+pub(crate) use self::credentials::password;
+use self::folder::Folder;
 use self::instance::Instance;
-use super::{ADMIN, PEER, Port, ports, written};
+use super::{ADMIN, Member, PEER, Port, ports};
 use crate::protocols::{FRONT_ENDS, named};
-use crate::terminal::{self, printable};
-
-/// The name of the members' authority, and of the folders that no member gets.
-const MEMBERS: &str = "members";
-const CLIENTS: &str = "clients";
-const AUTHORITIES: &str = "authorities";
+use crate::terminal;
 
 /// The console takes passwords only by TLS, which needs a port of its own.
 const CONSOLE_PORT: u16 = 7282;
 
-const INSTALL: &str = r#"set -eu
-umask 027
-[ -d "$folder" ] || install -d -g conclave -m 0750 "$folder"
-cd "$folder"
-if [ -e conclave.toml ]; then
-    echo "$folder/conclave.toml exists: remove it first, unless this machine is a member already" >&2
-    exit 1
-fi
-put() {
-    printf %s "$2" > "$1"
-    chown root:conclave "$1"
-}
-"#;
-const START: &str = "conclave config check --config conclave.toml\nsystemctl enable --now";
-const WAIT: &str = r#"for _ in $(seq 120); do
-    if conclave health --config conclave.toml > /dev/null 2>&1; then exit 0; fi
-    sleep 1
-done
-conclave health --config conclave.toml
-"#;
-
-/// Writes the files of a new cluster.
+/// Writes or changes the files of a cluster.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
-    /// Host name or IP address of each member, as other members and clients reach it. Their names are m1, m2 and so on
-    #[arg(long, value_name = "HOST,...", value_delimiter = ',', required = true)]
+    /// Host name or IP address of each member, as other members and clients reach it. Their names are m1, m2 and so on. The first
+    /// run requires it. A later run adds the new ones
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// Protocols to serve, or `all`
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',', required = true)]
+    /// Protocols to serve, or `all`. The first run requires it. A later run adds these
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     protocols: Vec<String>,
     /// Name of the cluster [default: that of --instance, or main]
     #[arg(long, value_name = "NAME")]
     ensemble: Option<String>,
-    /// Name of the first operator
-    #[arg(long, value_name = "NAME", default_value = "admin")]
-    operator: String,
+    /// Name of the first operator [default: admin]
+    #[arg(long, value_name = "NAME")]
+    operator: Option<String>,
     /// Data folder on each machine [default: /var/lib/conclave, or /var/lib/conclave-NAME with --instance]
     #[arg(long, value_name = "DIR")]
     data: Option<String>,
     #[command(flatten)]
     instance: Instance,
-    /// Folder for the files. It must be new or empty
+    /// Folder for the files: a new or empty one, or that of an earlier run
     #[arg(long, value_name = "DIR", default_value = ".")]
     output: PathBuf,
-}
-
-impl Arguments {
-    fn ensemble(&self) -> &str {
-        self.ensemble.as_deref().or(self.instance.name.as_deref()).unwrap_or("main")
-    }
-
-    fn data(&self) -> String {
-        self.data.clone().unwrap_or_else(|| self.instance.data_folder())
-    }
-}
-
-/// The files by their paths, and the keys of the members.
-#[derive(Default)]
-struct Plan {
-    files: BTreeMap<PathBuf, String>,
-    /// The files that each member gets.
-    common: BTreeMap<String, String>,
-    keys: BTreeMap<String, String>,
+    /// Sign a certificate for a further client, such as etcd-billing
+    #[arg(long, value_name = "PROTOCOL-USER,...", value_delimiter = ',')]
+    client: Vec<String>,
+    /// Renew the certificates of these CAs: `members`, the name of a protocol, or `all`
+    #[arg(long, value_name = "CA,...", value_delimiter = ',')]
+    renew: Vec<String>,
+    /// Create a CA that replaces this one. Both are trusted, and the new one signs
+    #[arg(long, value_name = "CA", conflicts_with_all = ["renew", "retire_ca", "hosts"])]
+    new_ca: Option<String>,
+    /// Stop trusting the old CA, after --new-ca and --renew
+    #[arg(long, value_name = "CA", conflicts_with = "renew")]
+    retire_ca: Option<String>,
+    /// Take a member out of the folder, after `conclave member remove`
+    #[arg(long, value_name = "MEMBER", conflicts_with = "hosts")]
+    remove: Option<String>,
 }
 
 /// Writes nothing unless the files of all members pass their check.
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let hosts = hosts(&arguments.hosts)?;
     let protocols = protocols(&arguments.protocols)?;
-    let output = &arguments.output;
-    let is_empty = std::fs::read_dir(output).map_or(true, |mut entries| entries.next().is_none());
-    ensure!(
-        is_empty,
-        "{} is not empty: choose a new folder with --output, so that no key is replaced",
-        output.display()
-    );
-    let operator = &arguments.operator;
-    let is_plain = |one: char| one.is_alphanumeric() || "-_.@".contains(one);
-    ensure!(
-        operator.starts_with(char::is_alphanumeric) && operator.chars().all(is_plain),
-        "invalid --operator {operator:?}: use letters, digits and -_.@"
-    );
-    arguments.instance.check(&served(&protocols))?;
-    arguments.instance.check_data(&arguments.data())?;
+    let mut folder = Folder::open(&arguments.output)?;
+    let is_first = members::list(&folder)?.is_empty();
+    let instance = if is_first { found(&mut folder, arguments, &hosts)? } else { continued(&folder, arguments)? };
+    instance.check(&served(&protocols))?;
 
-    let mut plan = Plan::default();
-    let authority = plan.add_authority(MEMBERS, arguments.ensemble())?;
-    plan.set("bootstrap.require_all", "true");
-    plan.set("peers.tls_authorities", "members-ca.pem");
-    plan.set("tls.certificate", "member.pem");
-    plan.set("tls.key", "member.key");
-    plan.set("admin.anonymous_role", "monitor");
-    plan.set("admin.operators_file", "operators");
-    plan.set("admin.readers_file", "readers");
-    plan.set("console.single_login", "true");
-    let account = format!("{operator}:{}\n", password()?);
-    plan.files.insert(Path::new(CLIENTS).join("operator.credentials"), account.clone());
-    plan.files.insert(Path::new(CLIENTS).join("members-ca.pem"), authority.own().certificate);
-    plan.common.insert("operators".to_owned(), account);
-    plan.common.insert("readers".to_owned(), "# One line `user:password` for each reader.\n".to_owned());
+    if let Some(name) = &arguments.remove {
+        members::remove(&mut folder, name)?;
+        scripts::remove(&mut folder, name);
+    }
+    let known = members::list(&folder)?;
+    let added = new_hosts(hosts, &known)?.into_iter().map(|host| members::add(&mut folder, &host));
+    let added: Vec<Member> = added.collect::<anyhow::Result<_>>()?;
     for protocol in &protocols {
-        plan.add_protocol(protocol, arguments.ensemble())?;
+        members::add_protocol(&mut folder, protocol)?;
     }
-    let mut warnings = BTreeSet::new();
-    for (number, host) in (1..).zip(&hosts) {
-        let name = format!("m{number}");
-        plan.set("console.listen", &arguments.instance.address(host, CONSOLE_PORT));
-        let file = Path::new(&name).join("conclave.toml");
-        let text = plan.configuration(arguments, &name, &hosts, &protocols);
-        warnings.extend(super::parse(&file, &text)?.warnings);
-        plan.files.insert(file, text);
-        plan.add_pair(&name, "member", authority.issue(&name, vec![host.trim_matches(['[', ']']).to_owned()])?);
-        plan.files.extend(plan.common.iter().map(|(file, text)| (Path::new(&name).join(file), text.clone())));
-        plan.files.insert(format!("{name}.sh").into(), plan.script(&arguments.instance, &name, number == hosts.len()));
+
+    let members = members::list(&folder)?;
+    let ensemble = members::first(&folder)?.ensemble;
+    let mut credentials = Credentials { folder: &mut folder, ensemble: &ensemble, members: &members };
+    if is_first {
+        credentials.found(arguments.operator.as_deref().unwrap_or("admin"))?;
     }
-    plan.write(output)?;
-    warnings.extend(arguments.instance.warning());
+    change_credentials(&mut credentials, arguments, &added, &protocols)?;
+    scripts::write(&mut folder, &instance, if is_first { &[] } else { &protocols })?;
+
+    let mut warnings = members::warnings(&folder)?;
+    warnings.extend(instance.warning().filter(|_| is_first));
+    folder.save()?;
     for warning in warnings {
         terminal::print_line(&format!("warning: {warning}"));
     }
-    terminal::print(&summary(output, &hosts, &arguments.instance));
+    terminal::print(&if is_first {
+        summary::of_first_run(&folder, &instance, &members)
+    } else {
+        summary::of_later_run(&folder, &instance, (&known, &added), &protocols)
+    });
     Ok(())
+}
+
+/// Begins a new cluster with the file of its first member.
+fn found(folder: &mut Folder, arguments: &Arguments, hosts: &[String]) -> anyhow::Result<Instance> {
+    let output = arguments.output.display();
+    let Some(host) = hosts.first().filter(|_| !arguments.protocols.is_empty()) else {
+        bail!(
+            "{output} has no files of an earlier run: name their folder with --output, or set --hosts and --protocols \
+             for a new cluster"
+        );
+    };
+    let is_empty = std::fs::read_dir(&arguments.output).map_or(true, |mut entries| entries.next().is_none());
+    ensure!(is_empty, "{output} is not empty: choose a new folder with --output, so that no key is replaced");
+    arguments.operator.iter().try_for_each(|name| credentials::check_user("--operator", name))?;
+
+    let instance = &arguments.instance;
+    let data = arguments.data.clone().unwrap_or_else(|| instance.data_folder());
+    instance.check_data(&data)?;
+    let ensemble = arguments.ensemble.as_deref().or(instance.name.as_deref()).unwrap_or("main");
+    members::found(folder, ensemble, &data, instance, host);
+    Ok(instance.clone())
+}
+
+/// The instance of an earlier run. The options of that run may be repeated, but not changed.
+fn continued(folder: &Folder, arguments: &Arguments) -> anyhow::Result<Instance> {
+    let first = members::first(folder)?;
+    let stated = &arguments.instance;
+    let name = match scripts::configuration_folder(folder, &first.member) {
+        Some(path) => path.strip_prefix("/etc/conclave/"),
+        None => stated.name.as_deref().or(first.data.strip_prefix("/var/lib/conclave-")),
+    };
+    let offset = first.own().port_offset();
+    let operators = folder.get(&format!("{}/operators", first.member)).unwrap_or_default();
+    let has_operator = |name: &String| operators.lines().any(|line| line.starts_with(&format!("{name}:")));
+
+    for (option, is_same) in [
+        ("--ensemble", arguments.ensemble.iter().all(|stated| *stated == first.ensemble)),
+        ("--data", arguments.data.iter().all(|stated| *stated == first.data)),
+        ("--operator", arguments.operator.iter().all(has_operator)),
+        ("--instance", stated.name.iter().all(|stated| Some(stated.as_str()) == name)),
+        ("--port-offset", stated.port_offset.iter().all(|stated| *stated == offset)),
+    ] {
+        ensure!(
+            is_same,
+            "{option} differs from the first run in {}: leave it out, or choose a new folder with --output for a new cluster",
+            arguments.output.display()
+        );
+    }
+    Ok(Instance { name: name.map(str::to_owned), port_offset: Some(offset) })
+}
+
+/// The hosts that have no member yet. A list that lacks a member is outdated, or meant for another cluster.
+fn new_hosts(mut hosts: Vec<String>, members: &[Member]) -> anyhow::Result<Vec<String>> {
+    if hosts.is_empty() {
+        return Ok(hosts);
+    }
+    for member in members {
+        let Some(place) = hosts.iter().position(|host| host.eq_ignore_ascii_case(member.host())) else {
+            bail!(
+                "--hosts lacks {}, the host of {}: list all members, or choose a new folder with --output for a new cluster",
+                member.host(),
+                member.name
+            );
+        };
+        hosts.remove(place);
+    }
+    Ok(hosts)
+}
+
+fn change_credentials(
+    credentials: &mut Credentials<'_>,
+    arguments: &Arguments,
+    added: &[Member],
+    protocols: &[&FrontEnd],
+) -> anyhow::Result<()> {
+    let authorities = credentials.authorities();
+    for name in &authorities {
+        credentials.spread(name);
+    }
+    added.iter().try_for_each(|member| credentials.add_member(member))?;
+    protocols.iter().try_for_each(|protocol| credentials.add_protocol(protocol))?;
+    arguments.client.iter().try_for_each(|client| credentials.add_client(client))?;
+
+    let renewed = if arguments.renew.iter().any(|name| name == "all") { &authorities } else { &arguments.renew };
+    renewed.iter().try_for_each(|name| credentials.renew(name))?;
+    arguments.new_ca.iter().try_for_each(|name| credentials.add_next_authority(name))?;
+    arguments.retire_ca.iter().try_for_each(|name| credentials.retire_authority(name))
 }
 
 /// Each host in one spelling, so that the check of the files finds those that stand twice.
@@ -192,123 +246,4 @@ fn protocols(stated: &[String]) -> anyhow::Result<Vec<&'static FrontEnd>> {
 fn served(protocols: &[&FrontEnd]) -> Vec<Port> {
     let is_served = |name| [PEER, ADMIN].contains(&name) || protocols.iter().any(|protocol| protocol.name == name);
     ports().filter(|port| is_served(port.name)).collect()
-}
-
-/// 192 random bits. Its characters need no quotes in a URL, a shell or a file of properties.
-pub(crate) fn password() -> anyhow::Result<String> {
-    let secret = frontend::credentials::secret().context("the system has no random numbers")?;
-    Ok(secret[..24].iter().map(|byte| format!("{byte:02x}")).collect())
-}
-
-impl Plan {
-    fn set(&mut self, key: &str, value: &str) {
-        self.keys.insert(key.to_owned(), value.to_owned());
-    }
-
-    fn add_pair(&mut self, folder: &str, name: &str, pair: Pair) {
-        self.files.insert(Path::new(folder).join(format!("{name}.pem")), pair.certificate);
-        self.files.insert(Path::new(folder).join(format!("{name}.key")), pair.key);
-    }
-
-    /// The members get its certificate, and never its key.
-    fn add_authority(&mut self, name: &str, ensemble: &str) -> anyhow::Result<Authority> {
-        let authority = Authority::new(&format!("{name} of {ensemble}"))?;
-        self.common.insert(format!("{name}-ca.pem"), authority.own().certificate);
-        self.add_pair(AUTHORITIES, &format!("{name}-ca"), authority.own());
-        Ok(authority)
-    }
-
-    fn add_protocol(&mut self, protocol: &FrontEnd, ensemble: &str) -> anyhow::Result<()> {
-        let name = protocol.name;
-        for setup in protocol.access.setup {
-            let (key, file, text) = match *setup {
-                Setup::Value(key, value) => {
-                    self.set(&format!("{name}.{key}"), value);
-                    continue;
-                }
-                Setup::Certificates(clients) => {
-                    let authority = self.add_authority(name, ensemble)?;
-                    self.set(&format!("{name}.tls_client_authorities"), &format!("{name}-ca.pem"));
-                    for client in clients {
-                        self.add_pair(CLIENTS, &format!("{name}-{client}"), authority.issue(client, Vec::new())?);
-                    }
-                    continue;
-                }
-                Setup::Password(key) => (key, format!("{name}.password"), password()? + "\n"),
-                Setup::Users(key, users) => {
-                    let lines = users.iter().map(|user| Ok(format!("{user}:{}\n", password()?)));
-                    (key, format!("{name}.users"), lines.collect::<anyhow::Result<_>>()?)
-                }
-            };
-            self.set(&format!("{name}.{key}"), &file);
-            self.files.insert(Path::new(CLIENTS).join(&file), text.clone());
-            self.common.insert(file, text);
-        }
-        Ok(())
-    }
-
-    fn configuration(&self, arguments: &Arguments, member: &str, hosts: &[String], protocols: &[&FrontEnd]) -> String {
-        let [ensemble, data] = [arguments.ensemble().to_owned(), arguments.data()].map(toml::Value::String);
-        let mut text = format!("ensemble = {ensemble}\nmember = \"{member}\"\ndata = {data}\n");
-        // Writing to a string does not fail.
-        for (id, host) in (1..).zip(hosts) {
-            let _ = write!(text, "\n[[members]]\nid = {id}\nname = \"m{id}\"\n");
-            for port in served(protocols) {
-                let _ = writeln!(text, "{} = \"{}\"", port.name, arguments.instance.address(host, port.standard()));
-            }
-        }
-        for (section, lines) in written(&self.keys).sections {
-            let _ = write!(text, "\n[{section}]\n{lines}");
-        }
-        text
-    }
-
-    /// A script that installs the files of a member beside the Debian package, and starts it. The last member completes the cluster.
-    fn script(&self, instance: &Instance, member: &str, is_last: bool) -> String {
-        let files = self
-            .files
-            .iter()
-            .filter_map(|(path, text)| Some((path.strip_prefix(member).ok()?.display(), shell_word(text))));
-        let files: String = files.map(|(name, text)| format!("put {name} {text}\n")).collect();
-        let wait = if is_last { WAIT } else { "" };
-        let folder = instance.configuration_folder();
-        let unit = instance.unit();
-        format!(
-            "# Installs and starts the member {member}. Run it as root.\nfolder={folder}\n{INSTALL}{files}{START} {unit}\n{wait}"
-        )
-    }
-
-    /// Only the user can read the files.
-    fn write(&self, output: &Path) -> anyhow::Result<()> {
-        for (file, text) in &self.files {
-            let path = output.join(file);
-            let write = || {
-                DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(output))?;
-                OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?.write_all(text.as_bytes())
-            };
-            write().with_context(|| format!("cannot write {}", path.display()))?;
-        }
-        Ok(())
-    }
-}
-
-fn summary(output: &Path, hosts: &[String], instance: &Instance) -> String {
-    let consoles: Vec<String> =
-        hosts.iter().map(|host| format!("https://{}/", instance.address(host, CONSOLE_PORT))).collect();
-    let folder = |name: &str| printable(&output.join(name).display().to_string());
-    let members = (1..).zip(hosts).map(|(id, host)| {
-        format!("  ssh root@{} sh < {}\n", host.trim_matches(['[', ']']), shell_word(&folder(&format!("m{id}.sh"))))
-    });
-    format!(
-        "Install the Debian package on each machine, and run these commands in this order:\n{}\
-         The folder beside each script has the same files, for other installations.\n\
-         {}: the first passwords and certificates of clients and of the operator\n\
-         {}: the keys that sign certificates. Keep them off the members\n\
-         The console will be at {}.\n\
-         docs/first-cluster.md has the next steps. Until then, each client certificate has all rights in its protocol.\n",
-        members.collect::<String>(),
-        folder(CLIENTS),
-        folder(AUTHORITIES),
-        consoles.join(", ")
-    )
 }

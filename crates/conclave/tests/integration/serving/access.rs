@@ -144,5 +144,6 @@ fn the_files_of_a_new_cluster_leave_no_port_open() {
         assert!(ports == 11 && checked.contains(": OK (") && !checked.contains("warning"), "{checked}");
         assert!(!folder.path().join("new").join(member).join("members-ca.key").exists());
     }
-    fails(&init("--hosts 10.0.0.1"), "is not empty");
+    fails(&init("--hosts 10.0.0.1"), "--hosts lacks b.example");
+    fails(&run("config init --protocols etcd --hosts a"), "is not empty");
 }

@@ -30,8 +30,14 @@ const SERVICES: &str = "/var/lib/";
 const FOLDERS: [&str; 2] = ["docs", "docs/reference"];
 
 /// The pages that need machines of their own: see [`crate::secure_cluster`].
-const SECURE_CLUSTER: [&str; 4] =
-    ["docs/first-cluster.md", "docs/client-logins.md", "docs/operators.md", "docs/certificates.md"];
+const SECURE_CLUSTER: [&str; 6] = [
+    "docs/first-cluster.md",
+    "docs/add-protocol.md",
+    "docs/machines.md",
+    "docs/client-logins.md",
+    "docs/operators.md",
+    "docs/certificates.md",
+];
 
 /// The addresses that pages name, and those that the members of this ensemble have.
 fn addresses(ensemble: &Ensemble) -> BTreeMap<String, String> {

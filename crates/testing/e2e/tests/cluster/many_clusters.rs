@@ -38,6 +38,9 @@ mod slow {
             machines.succeeds("ask main 2379 get key --print-value-only; ask staging 2479 get key --print-value-only");
         assert_eq!(values, "first\nsecond\n");
         machines.succeeds("ssh root@10.0.0.1 test -d /var/lib/conclave-staging/log");
+        let renewed = machines
+            .succeeds("conclave config init --output staging --renew members; ssh root@10.0.0.1 sh < staging/m1.sh");
+        assert!(renewed.contains("/etc/conclave/staging/member.pem: installed"), "{renewed}");
         let foreign = machines.shell(
             "conclave snapshot save --admin 10.0.0.3:7381 --admin-ca staging/clients/members-ca.pem \\
             --credentials main/clients/operator.credentials backup",

@@ -2,6 +2,7 @@
 //! serves its rightful clients, and refuses the others. Then the manual's commands save and restore that cluster.
 
 mod certificates;
+mod growth;
 mod operators;
 mod recovery;
 
@@ -170,7 +171,7 @@ fn a_backup_brings_back_data_and_rights(machines: &Machines) {
         .into_iter()
         .flat_map(blocks)
         .map(|block| block.commands)
-        .filter(|step| step.contains(HOSTS[0]))
+        .filter(|step| step.contains(HOSTS[0]) && !step.contains("config init"))
         .collect();
     let [save, restore, start] = steps.as_slice() else { panic!("expected to save, restore and start: {steps:?}") };
     shows(&machines.succeeds(save), &["backup.snapshot: OK"]);

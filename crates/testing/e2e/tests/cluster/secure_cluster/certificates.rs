@@ -9,31 +9,27 @@ const PAGE: &str = include_str!("../../../../../../docs/certificates.md");
 #[test]
 fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
     let machines = started_cluster();
-    let [status, compare, script, sign, renew_one, renew_others, create, trust_both, members, clients, remove] =
-        steps(PAGE);
+    let [status, compare, sign, renew_one, renew_others, renew_clients, trust_both, replace, retire] = steps(PAGE);
     let compared = machines.succeeds(&compare);
     let (file, served) = compared.split_at(compared.len() / 2);
     assert!(file.contains("notAfter=") && file == served, "{compared}");
     wait_for_output(&machines, &status, &fingerprint(&machines, "cat m1/member.pem"));
 
-    machines.succeeds(&(script + &sign));
-    machines.succeeds("openssl verify -x509_strict -verify_ip 10.0.0.4 -CAfile clients/members-ca.pem m4/member.pem");
-    for renewal in [renew_one, renew_others] {
-        let before = machines.succeeds("cat m?/member.pem");
-        machines.succeeds(&renewal);
-        assert_ne!(machines.succeeds("cat m?/member.pem"), before);
-        members_serve_their_files(&machines);
-    }
+    machines.succeeds(&format!("{sign}cp m1.sh first.sh\n{renew_one}{renew_others}{renew_clients}"));
+    machines.succeeds("openssl verify -x509_strict -verify_ip 10.0.0.1 -CAfile clients/members-ca.pem m1/member.pem");
+    assert_ne!(machines.succeeds(&compare), compared);
+    fails(&machines, "ssh root@10.0.0.1 sh < first.sh", "is newer than the script");
+    fails(&machines, "ssh root@10.0.0.1 sh < m2.sh", "this machine is the member m1");
+    members_serve_their_files(&machines);
 
-    for (ca, key, replace, port, holder) in [
-        ("members-ca", "peers.tls_authorities", members, 7271, "m1/member"),
-        ("etcd-ca", "etcd.tls_client_authorities", clients, 2379, "clients/etcd-billing"),
+    for (ca, key, port, holder) in [
+        ("members", "peers.tls_authorities", 7271, "m1/member"),
+        ("etcd", "etcd.tls_client_authorities", 2379, "clients/etcd-billing"),
     ] {
         let run = |step: &str| machines.succeeds(&format!("ca={ca}\n{step}"));
-        run(&format!("cp {holder}.pem old.pem; cp {holder}.key old.key"));
-        let first = fingerprint(&machines, &format!("cat authorities/{ca}.pem"));
-        run(&create.replace("ca=members-ca\n", ""));
-        run(&trust_both);
+        run(&format!("cp {holder}.pem old.pem; cp {holder}.key old.key; cp authorities/$ca-ca.pem old-$ca.pem"));
+        let first = fingerprint(&machines, &format!("cat authorities/{ca}-ca.pem"));
+        run(&trust_both.replace("ca=members\n", ""));
         // One row has all members, and it is not that of the first CA.
         wait_for_output(
             &machines,
@@ -41,10 +37,11 @@ fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
             "m1, m2, m3",
         );
         members_serve_their_files(&machines);
+        fails(&machines, &format!("ca={ca}\n{retire}"), "is from the old CA");
         run(&replace);
         members_serve_their_files(&machines);
-        run(&remove);
-        let second = fingerprint(&machines, &format!("cat authorities/{ca}.pem"));
+        run(&retire);
+        let second = fingerprint(&machines, &format!("cat authorities/{ca}-ca.pem"));
         wait_for_status(&machines, &format!("^{key} *{second} .*m1, m2, m3"));
         members_serve_their_files(&machines);
         for host in HOSTS {
@@ -52,7 +49,7 @@ fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
             fails(&machines, &old, "alert unknown ca");
         }
     }
-    let trusts_the_old_ca = "curl --silent --show-error --cacert authorities/members-ca.old.pem https://10.0.0.1:7281/";
+    let trusts_the_old_ca = "curl --silent --show-error --cacert old-members.pem https://10.0.0.1:7281/";
     fails(&machines, trusts_the_old_ca, "certificate problem");
 
     // Only a restart makes the members connect to each other with the new certificates.
@@ -68,10 +65,37 @@ fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
         machines.succeeds(&format!("{PATIENT}; cd clients; etcdctl {credentials} {arguments}"))
     };
     etcdctl("--endpoints https://10.0.0.1:2379 put before-the-loss kept");
-    // The scripts of `config init` would give new machines the first certificates and CAs.
     replace_two_lost_machines(&machines);
     members_serve_their_files(&machines);
     shows(&etcdctl("--endpoints https://10.0.0.3:2379 get before-the-loss"), &["kept"]);
+}
+
+/// Replaces the members' CA and certificates without `config init`, which leaves the first CA in the folders `m1` to `m3`.
+const BY_OPENSSL: &str = r#"
+new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+ca=authorities/members-ca
+openssl req -x509 $new -days 30 -subj '/C=DE/O=Example/CN=by hand' -addext 'keyUsage = critical, keyCertSign' -keyout $ca.key -out $ca.pem
+for n in 1 2 3; do
+    echo "subjectAltName = IP:10.0.0.$n, DNS:all.example" > extensions
+    openssl req $new -subj /O=Example/CN=m$n -keyout m$n/member.key |
+        openssl x509 -req -CA $ca.pem -CAkey $ca.key -days 30 -extfile extensions -out m$n/member.pem
+    for file in $ca.pem m$n/member.key m$n/member.pem; do ssh root@10.0.0.$n "cat > /etc/conclave/${file#*/}" < $file; done
+done
+"#;
+
+#[test]
+fn certificates_from_openssl_are_renewed_with_their_names() {
+    let machines = started_cluster();
+    let [_, _, sign, renew_one, renew_others, _, trust_both, _, _] = steps(PAGE);
+    machines.succeeds(&format!("{BY_OPENSSL}{sign}{trust_both}{renew_one}{renew_others}"));
+    let renewed =
+        machines.succeeds("openssl x509 -noout -subject -ext subjectAltName -nameopt compat -in m2/member.pem");
+    shows(&renewed, &["/O=Example/CN=m2", "IP Address:10.0.0.2, DNS:all.example"]);
+    members_serve_their_files(&machines);
+
+    // Without a new CA, the one from OpenSSL signs.
+    machines.succeeds(&format!("rm authorities/*.new.*\n{renew_one}"));
+    machines.succeeds("openssl verify -x509_strict -CAfile authorities/members-ca.pem m1/member.pem");
 }
 
 /// The fingerprint of the certificate that a command prints, as `conclave status` shows it.

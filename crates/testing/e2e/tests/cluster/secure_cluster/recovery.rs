@@ -15,9 +15,7 @@ pub(super) fn replace_two_lost_machines(machines: &Machines) {
     on_m1(&step("recover-majority --fence").replace("--fence", "--fence --yes"));
     on_m1("systemctl start conclave\n");
     machines.succeeds(&format!("until curl --fail --silent http://{}:7281/health; do sleep 0.1; done", HOSTS[0]));
-    on_m1(&step("member add m$n"));
-    // The test's `enable` would add its election timeouts, which the file of m1 has already.
-    machines.succeeds(&step("tar -x").replace("enable --now", "start"));
+    machines.succeeds(&step("join-m$n.sh"));
     wait_for_status(machines, "1 voter may fail");
 }
 

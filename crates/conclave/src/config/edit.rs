@@ -1,0 +1,212 @@
+//! Edits of a configuration file that keep its other lines and its comments. The caller parses the result, because a file with
+//! inline tables cannot be edited by lines.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use anyhow::Context as _;
+use frontend::FrontEnd;
+use frontend::access::Setup;
+use settings::translation::Address;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::{ADMIN, Configuration, Member, PEER, Port, ports, written};
+
+/// A higher one would move Sentinel's port among those that Linux gives to outgoing connections.
+pub(super) const PORT_OFFSET_MOST: u16 = 6000;
+
+/// The ranges of a text, each with its replacement. They do not overlap.
+type Edits = Vec<(Range<usize>, String)>;
+
+impl Member {
+    /// The host of its peer address. An IPv6 address has brackets.
+    pub(crate) fn host(&self) -> &str {
+        self.addresses[PEER].rsplit_once(':').map_or("", |(host, _)| host)
+    }
+
+    /// The distance of its peer and admin ports from the usual ones, or 0 if they follow no `--port-offset`.
+    pub(super) fn port_offset(&self) -> u16 {
+        let offset = |port: Port| Address::read(self.addresses.get(port.name)?)?.port.checked_sub(port.standard());
+        let offsets: Vec<_> = ports().filter(|port| [PEER, ADMIN].contains(&port.name)).map(offset).collect();
+        offsets[0].filter(|offset| offsets[1] == Some(*offset) && *offset <= PORT_OFFSET_MOST).unwrap_or(0)
+    }
+}
+
+/// The key of a step of the setup, and its value. The value of each step but `Setup::Value` is the name of a file.
+pub(super) fn setting(protocol: &str, setup: Setup) -> (String, String) {
+    let (key, value) = match setup {
+        Setup::Value(key, value) => (key, value.to_owned()),
+        Setup::Password(key) => (key, format!("{protocol}.password")),
+        Setup::Users(key, _) => (key, format!("{protocol}.users")),
+        Setup::Certificates(_) => ("tls_client_authorities", format!("{protocol}-ca.pem")),
+    };
+    (format!("{protocol}.{key}"), value)
+}
+
+/// Adds the addresses and the secure settings of a protocol, as far as they are missing. The file of a member that serves the
+/// protocol stays as it is: its clients may rely on other settings.
+pub(super) fn add_protocol(text: &str, configuration: &Configuration, protocol: &FrontEnd) -> anyhow::Result<String> {
+    let name = protocol.name;
+    if configuration.listen_on(name).is_some() {
+        return Ok(text.to_owned());
+    }
+    let document = DeTable::parse(text)?.into_inner();
+    let mut edits = Edits::new();
+
+    for (member, entry) in configuration.members.iter().zip(entries(&document)) {
+        if !member.addresses.contains_key(name) {
+            let address = Address::on(member.host(), Port::of(protocol).standard() + member.port_offset());
+            let admin = entry.get_ref().get(ADMIN).unwrap_or(entry);
+            let at = line_start(text, admin.span().start);
+            edits.push((at..at, format!("{name} = \"{address}\"\n")));
+        }
+    }
+
+    let mut keys: BTreeMap<_, _> = protocol.access.setup.iter().map(|setup| setting(name, *setup)).collect();
+    keys.retain(|key, _| !configuration.stated.contains(key));
+    if let Some(lines) = written(&keys).sections.remove(name) {
+        let section = document.keys().find(|key| key.get_ref().eq_ignore_ascii_case(name));
+        edits.push(match section.map(|key| line_start(text, key.span().start)) {
+            None => (text.len()..text.len(), format!("\n[{name}]\n{lines}")),
+            Some(start) if text[start..].trim_start().starts_with('[') => {
+                let at = line_end(text, start);
+                (at..at, format!("\n{}", lines.trim_end()))
+            }
+            Some(start) => (start..start, lines.lines().map(|line| format!("{name}.{line}\n")).collect()),
+        });
+    }
+    Ok(apply(text, edits))
+}
+
+/// The entry of a member in the list.
+pub(super) fn entry(member: &Member) -> String {
+    let mut lines = format!("\n[[members]]\nid = {}\nname = \"{}\"\n", member.id, member.name);
+    for port in ports() {
+        if let Some(address) = member.addresses.get(port.name) {
+            // Writing to a string does not fail.
+            let _ = writeln!(lines, "{} = \"{address}\"", port.name);
+        }
+    }
+    lines
+}
+
+/// Adds a member at the end of the list.
+pub(super) fn add_member(text: &str, member: &Member) -> anyhow::Result<String> {
+    let document = DeTable::parse(text)?.into_inner();
+    let at = lines_of(text, entries(&document).last().context("the file lists no member")?).end;
+    Ok(apply(text, vec![(at..at, format!("\n{}", entry(member).trim_end()))]))
+}
+
+/// Removes a member from the list, if it is there.
+pub(super) fn remove_member(text: &str, name: &str) -> anyhow::Result<String> {
+    let document = DeTable::parse(text)?.into_inner();
+    let is_named = |entry: &&Spanned<DeValue<'_>>| {
+        entry.get_ref().get("name").and_then(|value| value.get_ref().as_str()) == Some(name)
+    };
+    let lines = entries(&document).filter(is_named).map(|entry| lines_of(text, entry));
+    Ok(apply(text, lines.map(|lines| (text[..lines.start].trim_end().len()..lines.end, String::new())).collect()))
+}
+
+/// Turns the file of the member `from` into that of `to`: it gets its name, and listens on its host.
+pub(super) fn hand_to(text: &str, from: &Member, to: &Member) -> anyhow::Result<String> {
+    let document = DeTable::parse(text)?.into_inner();
+    let name = document.get("member").context("the key member is missing")?;
+    let mut edits = vec![(name.span(), format!("\"{}\"", to.name))];
+
+    let moved = |address: &str| match Address::read(address) {
+        Some(Address { host, port }) if host == from.host() => Address::on(to.host(), port).to_string(),
+        _ => address.to_owned(),
+    };
+    for (section, table) in &document {
+        for (key, value) in table.get_ref().as_table().into_iter().flatten() {
+            let listens = section.get_ref() == "listen" || key.get_ref().ends_with("listen");
+            if let Some(list) = value.get_ref().as_str().filter(|_| listens) {
+                let list: Vec<String> = list.split(',').map(moved).collect();
+                edits.push((value.span(), toml::Value::String(list.join(",")).to_string()));
+            }
+        }
+    }
+    Ok(apply(text, edits))
+}
+
+fn entries<'a, 'text>(document: &'a DeTable<'text>) -> impl Iterator<Item = &'a Spanned<DeValue<'text>>> {
+    document.get("members").and_then(|list| list.get_ref().as_array()).into_iter().flat_map(|list| list.iter())
+}
+
+/// From the header of a table to the end of its last value's line.
+fn lines_of(text: &str, table: &Spanned<DeValue<'_>>) -> Range<usize> {
+    let values = table.get_ref().as_table().into_iter().flat_map(DeTable::values);
+    let end = values.map(|value| value.span().end).max().unwrap_or(table.span().end);
+    line_start(text, table.span().start)..line_end(text, end)
+}
+
+fn line_start(text: &str, at: usize) -> usize {
+    text[..at].rfind('\n').map_or(0, |end| end + 1)
+}
+
+/// The place of the line break.
+fn line_end(text: &str, at: usize) -> usize {
+    text[at..].find(['\r', '\n']).map_or(text.len(), |length| at + length)
+}
+
+fn apply(text: &str, mut edits: Edits) -> String {
+    edits.sort_by_key(|(range, _)| range.start);
+    let mut text = text.to_owned();
+    for (range, replacement) in edits.into_iter().rev() {
+        text.replace_range(range, &replacement);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    const TOP: &str = "ensemble = \"e\"\nmember = \"m1\" # mine\ndata = \"d\"\n";
+    const FIRST: &str = "\n[[members]]\nid = 1\nname = \"m1\"\npeer = \"a:7371\"\nadmin = \"a:7381\" # open";
+
+    fn read(text: &str) -> Configuration {
+        crate::config::parse(Path::new("m1.toml"), text).unwrap().configuration
+    }
+
+    #[test]
+    fn a_protocol_is_added_around_the_lines_of_the_operator() {
+        let add = |text: &str| add_protocol(text, &read(text), crate::protocols::named("kafka").unwrap()).unwrap();
+        let served = FIRST.replace("admin =", "kafka = \"a:9193\"\nadmin =");
+        let users = "sasl_users = \"kafka.users\"";
+        let own = "super_users = \"User:own\"";
+        let usual = "super_users = \"User:admin;User:broker\"";
+        for (before, after) in [
+            (format!("{TOP}{FIRST}"), format!("{TOP}{served}\n[kafka]\nauthorization = true\n{users}\n{usual}\n")),
+            (
+                format!("{TOP}{FIRST}\n[kafka] # soon\n{own}\n"),
+                format!("{TOP}{served}\n[kafka] # soon\nauthorization = true\n{users}\n{own}\n"),
+            ),
+            (
+                format!("{TOP}kafka.{own}\n{FIRST}"),
+                format!("{TOP}kafka.authorization = true\nkafka.{users}\nkafka.{own}\n{served}"),
+            ),
+            (format!("{TOP}{served}"), format!("{TOP}{served}")),
+        ] {
+            assert_eq!(add(&before), after);
+            assert_eq!(add(&after), after);
+        }
+    }
+
+    #[test]
+    fn a_member_is_added_and_removed_without_a_trace() {
+        let before = format!("{TOP}{FIRST}\n\n# Why.\n[listen]\nadmin = \"a:1\"\npeer = \"aa:2\"\n");
+        let addresses = [(PEER, "[::2]:7371".to_owned()), (ADMIN, "[::2]:7381".to_owned())].into();
+        let second = Member { id: 2, name: "m2".to_owned(), addresses, ..Member::default() };
+        let after = add_member(&before, &second).unwrap();
+        assert_eq!(remove_member(&after, "m2").unwrap(), before);
+
+        let own = read(&hand_to(&after, read(&after).own(), &second).unwrap());
+        assert_eq!(*own.own(), second);
+        assert_eq!([&own.listen[ADMIN], &own.listen[PEER]], ["[::2]:1", "aa:2"]);
+    }
+}

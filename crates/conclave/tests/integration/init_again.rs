@@ -1,0 +1,174 @@
+//! Later runs of `conclave config init` in its folder, and `conclave config install`. No member runs.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use crate::conclave;
+
+const FIRST: &str =
+    "config init --hosts a.example,fd00::2 --protocols etcd --instance b --port-offset 100 --data /srv/b";
+
+struct Workstation(tempfile::TempDir);
+
+impl Workstation {
+    fn new() -> Workstation {
+        let workstation = Workstation(tempfile::tempdir().expect("a folder"));
+        workstation.succeeds(FIRST);
+        workstation
+    }
+
+    fn run(&self, words: &str) -> (bool, String) {
+        let output = conclave().args(words.split(' ')).current_dir(&self.0).output().expect("it runs");
+        (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+
+    #[track_caller]
+    fn succeeds(&self, words: &str) -> String {
+        let (success, printed) = self.run(words);
+        assert!(success, "{words}: {printed}");
+        printed
+    }
+
+    #[track_caller]
+    fn refuses(&self, words: &str, reason: &str) {
+        let before = self.files();
+        let (success, printed) = self.run(words);
+        assert!(!success && printed.contains(reason), "{words}: {printed}");
+        assert!(self.files() == before, "{words} has changed a file");
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        let path = self.0.path().join(file);
+        fs::create_dir_all(path.parent().expect("a folder"))
+            .and_then(|()| fs::write(path, text))
+            .expect("it is written");
+    }
+
+    fn files(&self) -> BTreeMap<String, String> {
+        files_below(self.0.path(), "")
+    }
+}
+
+fn files_below(folder: &Path, prefix: &str) -> BTreeMap<String, String> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(folder).expect("it can be read").flatten() {
+        let name = format!("{prefix}{}", entry.file_name().display());
+        match fs::read_to_string(entry.path()) {
+            Ok(text) => files.extend([(name, text)]),
+            Err(_) => files.extend(files_below(&entry.path(), &format!("{name}/"))),
+        }
+    }
+    files
+}
+
+#[test]
+fn a_later_run_keeps_secrets_edits_and_the_instance() {
+    let workstation = Workstation::new();
+    let first = workstation.files();
+    workstation.succeeds(FIRST);
+    let mut repeated = workstation.files();
+    repeated.remove("add-etcd.sh");
+    assert!(repeated == first, "a repeated run has changed a file");
+
+    workstation.write("m1/conclave.toml", &format!("{}# Ours.\n", first["m1/conclave.toml"]));
+    let more = "config init --hosts fd00::2,a.example,c.example --protocols redis";
+    let printed = workstation.succeeds(more);
+    for line in [
+        "ssh root@fd00::2 sh < ./add-redis.sh && ssh root@fd00::2 systemctl restart conclave@b",
+        "ssh root@a.example sh < ./join-m3.sh | ssh root@c.example sh",
+        "./clients/redis.password",
+    ] {
+        assert!(printed.contains(line), "{line} is missing in\n{printed}");
+    }
+    let files = workstation.files();
+    for (file, text) in first.iter().filter(|(file, _)| !file.ends_with(".sh") && !file.ends_with(".toml")) {
+        assert_eq!(files[file], *text, "{file}");
+    }
+    for part in ["# Ours.", "folder=/etc/conclave/b\n", "redis = \"[fd00::2]:6479\"", "listen = \"c.example:7382\""] {
+        assert!(files["m3.sh"].contains(part), "{part} is missing in\n{}", files["m3.sh"]);
+    }
+    let checked = workstation.succeeds("config check --config m3/conclave.toml");
+    assert!(checked.contains("3 members") && !checked.contains("warning"), "{checked}");
+    workstation.succeeds(more);
+    assert!(workstation.files() == files, "a repeated run has changed a file");
+
+    workstation.succeeds("config init --remove m1");
+    let files = workstation.files();
+    assert!(!files.contains_key("join-m1.sh") && !files["m2/conclave.toml"].contains("a.example"));
+    assert!(files.values().any(|text| *text == first["m1/member.key"]), "a key is lost");
+}
+
+#[test]
+fn a_member_that_was_added_by_hand_is_named_and_keeps_its_certificate() {
+    let workstation = Workstation::new();
+    let elsewhere = Workstation(tempfile::tempdir().unwrap());
+    elsewhere.succeeds("config init --hosts c.example --protocols etcd");
+    let own = elsewhere.files();
+    for file in ["member.key", "member.pem"] {
+        workstation.write(&format!("m3/{file}"), &own[&format!("m1/{file}")]);
+    }
+    assert!(workstation.succeeds("config init --renew members").contains("warning: m3 has a certificate"));
+    assert!(!workstation.succeeds("config init --hosts a.example,fd00::2,c.example").contains("warning"));
+    assert_eq!(workstation.files()["m3/member.pem"], own["m1/member.pem"]);
+}
+
+#[test]
+fn a_refused_run_changes_nothing() {
+    let workstation = Workstation::new();
+    for (options, reason) in [
+        ("--hosts c.example", "--hosts lacks a.example"),
+        ("--instance c", "--instance differs"),
+        ("--port-offset 200", "--port-offset differs"),
+        ("--protocols redis --renew kafka", "unknown CA"),
+        ("--client members-m9", "use PROTOCOL-USER"),
+        ("--client etcd-../a", "use letters"),
+        ("--remove m3", "unknown member"),
+        ("--output elsewhere", "has no files of an earlier run"),
+    ] {
+        workstation.refuses(&format!("config init {options}"), reason);
+    }
+    workstation.write("authorities/etcd-ca.key", &workstation.files()["authorities/members-ca.key"]);
+    workstation.refuses("config init --renew all", "its key is for another CA");
+}
+
+#[test]
+fn a_further_ca_stays_trusted_while_one_is_replaced() {
+    let workstation = Workstation::new();
+    let first = workstation.files();
+    let further = &Workstation::new().files()["m1/etcd-ca.pem"];
+    workstation.write("m1/etcd-ca.pem", &format!("{further}{}", first["m1/etcd-ca.pem"]));
+    for option in ["--new-ca", "--new-ca", "--renew", "--retire-ca", "--retire-ca"] {
+        workstation.succeeds(&format!("config init {option} etcd"));
+    }
+    // The operator copies this file from a machine that has missed the last step.
+    let both = format!("{}{}", first["m2/etcd-ca.pem"], workstation.files()["authorities/etcd-ca.pem"]);
+    workstation.write("m2/etcd-ca.pem", &both);
+    workstation.succeeds("config init");
+    let files = workstation.files();
+    let new = &files["authorities/etcd-ca.pem"];
+    assert_ne!(*new, first["authorities/etcd-ca.pem"]);
+    assert_eq!([&files["m1/etcd-ca.pem"], &files["m2/etcd-ca.pem"]], [&format!("{further}{new}"), new]);
+}
+
+#[test]
+fn a_machine_takes_only_files_that_fit_and_that_replace_known_ones() {
+    let workstation = Workstation::new();
+    let first = workstation.files();
+    for (file, text) in &first {
+        if let Some(name) = file.strip_prefix("m1/") {
+            workstation.write(&format!("machine/{name}"), text);
+        }
+    }
+    workstation.succeeds("config init --renew members");
+    let hashes = ["m1/member.key", "m1/member.pem"].map(|file| tls::fingerprint(first[file].as_bytes()));
+    let install = "config install --config machine/conclave.toml";
+    let replace = format!("{install} --replaces {} --replaces {}", hashes[0], hashes[1]);
+
+    workstation.refuses(&format!("{install} m1/member.key m1/member.pem"), "was changed on this machine");
+    workstation.refuses(&format!("{replace} m1/member.pem"), "could not start with the new files");
+    workstation.refuses(&format!("{replace} m2/member.key m2/member.pem"), "refuse this member's certificate");
+    workstation.succeeds(&format!("{replace} m1/member.key m1/member.pem"));
+    let files = workstation.files();
+    assert_eq!(files["machine/member.key"], files["m1/member.key"]);
+}
