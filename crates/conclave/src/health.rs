@@ -21,6 +21,9 @@ pub(crate) struct Arguments {
     /// Check only that the process answers (liveness), also without a quorum
     #[arg(long)]
     alive: bool,
+    /// Ask a member on another machine: at its address in [[members]], not that in [listen]
+    #[arg(long)]
+    remote: bool,
 }
 
 /// The part of a probe's answer that is shown.
@@ -34,9 +37,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let configuration = config::load_as(&arguments.config, arguments.member.as_deref())?.configuration;
     // A connection to 0.0.0.0 or [::] reaches this machine.
     let listen = configuration.listen_on(ADMIN).context("members.admin is missing")?;
+    let address = if arguments.remote { &configuration.own().addresses[ADMIN] } else { listen.address };
     let (path, state) = if arguments.alive { ("/health/alive", "alive") } else { ("/health", "ready") };
     let member = &configuration.member;
-    let answer: Answer = get_json(listen.address, path).await.with_context(|| format!("{member} is not {state}"))?;
+    let answer: Answer = get_json(address, path).await.with_context(|| format!("{member} is not {state}"))?;
     terminal::print_line(&format!("{member} is {state}: {}", answer.reason));
     Ok(())
 }

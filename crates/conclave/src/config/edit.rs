@@ -32,6 +32,11 @@ impl Member {
         let offsets: Vec<_> = ports().filter(|port| [PEER, ADMIN].contains(&port.name)).map(offset).collect();
         offsets[0].filter(|offset| offsets[1] == Some(*offset) && *offset <= PORT_OFFSET_MOST).unwrap_or(0)
     }
+
+    /// The port that it gets for a further protocol.
+    fn port_of(&self, protocol: &FrontEnd) -> u16 {
+        Port::of(protocol).standard() + self.port_offset()
+    }
 }
 
 /// The key of a step of the setup, and its value. The value of each step but `Setup::Value` is the name of a file.
@@ -57,7 +62,7 @@ pub(super) fn add_protocol(text: &str, configuration: &Configuration, protocol: 
 
     for (member, entry) in configuration.members.iter().zip(entries(&document)) {
         if !member.addresses.contains_key(name) {
-            let address = Address::on(member.host(), Port::of(protocol).standard() + member.port_offset());
+            let address = Address::on(member.host(), member.port_of(protocol));
             let admin = entry.get_ref().get(ADMIN).unwrap_or(entry);
             let at = line_start(text, admin.span().start);
             edits.push((at..at, format!("{name} = \"{address}\"\n")));
@@ -66,18 +71,34 @@ pub(super) fn add_protocol(text: &str, configuration: &Configuration, protocol: 
 
     let mut keys: BTreeMap<_, _> = protocol.access.setup.iter().map(|setup| setting(name, *setup)).collect();
     keys.retain(|key, _| !configuration.stated.contains(key));
-    if let Some(lines) = written(&keys).sections.remove(name) {
-        let section = document.keys().find(|key| key.get_ref().eq_ignore_ascii_case(name));
-        edits.push(match section.map(|key| line_start(text, key.span().start)) {
-            None => (text.len()..text.len(), format!("\n[{name}]\n{lines}")),
-            Some(start) if text[start..].trim_start().starts_with('[') => {
-                let at = line_end(text, start);
-                (at..at, format!("\n{}", lines.trim_end()))
-            }
-            Some(start) => (start..start, lines.lines().map(|line| format!("{name}.{line}\n")).collect()),
-        });
+    if let Some(host) = wildcard(configuration).filter(|_| !configuration.listen.contains_key(name)) {
+        let own = configuration.own();
+        keys.insert(format!("listen.{name}"), Address::on(&host, own.port_of(protocol)).to_string());
     }
-    Ok(apply(text, edits))
+    let mut sections = written(&keys).sections.into_iter();
+    sections.try_fold(apply(text, edits), |text, (section, lines)| add_lines(&text, &section, &lines))
+}
+
+/// The wildcard on which all ports of a member listen. A new port is never open to more networks than one of them.
+fn wildcard(configuration: &Configuration) -> Option<String> {
+    // `None` sorts before `0.0.0.0`, and that before `[::]`, which takes IPv4 too.
+    let widest =
+        |list: &str| list.split(',').filter_map(Address::read).filter(Address::is_any).map(|any| any.host).max();
+    ports().flat_map(|port| configuration.bindings(port)).map(|binding| widest(&binding.address)).min()?
+}
+
+/// Adds keys at the start of a section, which may be missing or consist of dotted keys.
+fn add_lines(text: &str, section: &str, lines: &str) -> anyhow::Result<String> {
+    let document = DeTable::parse(text)?.into_inner();
+    let key = document.keys().find(|key| key.get_ref().eq_ignore_ascii_case(section));
+    let (at, added) = match key.map(|key| line_start(text, key.span().start)) {
+        None => (text.len(), format!("\n[{section}]\n{lines}")),
+        Some(start) if text[start..].trim_start().starts_with('[') => {
+            (line_end(text, start), format!("\n{}", lines.trim_end()))
+        }
+        Some(start) => (start, lines.lines().map(|line| format!("{section}.{line}\n")).collect()),
+    };
+    Ok(apply(text, vec![(at..at, added)]))
 }
 
 /// The entry of a member in the list.
@@ -194,6 +215,24 @@ mod tests {
         ] {
             assert_eq!(add(&before), after);
             assert_eq!(add(&after), after);
+        }
+    }
+
+    #[test]
+    fn a_new_port_is_never_wider_than_the_others() {
+        let kafka = crate::protocols::named("kafka").unwrap();
+        for (listen, expected) in [
+            ("", "a:9193"),
+            ("peer = '[::]:1'", "a:9193"),
+            ("peer = '[::]:1'\nadmin = '127.0.0.1:2'", "a:9193"),
+            ("peer = '[::]:1'\nadmin = '[::]:2'", "[::]:9193"),
+            ("peer = '[::]:1'\nadmin = '0.0.0.0:2'", "0.0.0.0:9193"),
+            ("peer = '[::]:1'\nadmin = '[::]:2'\netcd = 'closed:3'", "[::]:9193"),
+            ("peer = '[::]:1'\nadmin = '[::]:2'\nkafka = 'own:3'", "own:3"),
+        ] {
+            let before = format!("{TOP}{FIRST}\n[listen]\n{listen}");
+            let after = read(&add_protocol(&before, &read(&before), kafka).unwrap());
+            assert_eq!(after.listen_on("kafka").unwrap().address, expected, "{listen}");
         }
     }
 

@@ -188,7 +188,7 @@ mod tests {
             Task::Add { name: "m4".to_owned(), settings: Vec::new(), learner: false, host: None, replace: false };
         let before =
             text(&task, &report(), None, Style::for_stream(false)).replace("member = \"m4\"", "member = \"m1\"");
-        let sections = "[listen]\netcd = \"0.0.0.0:2\"\n[timing]\nheartbeat = \"20ms\"\n[backup]\nfolder = \"b\"\nkeep = \"1h\"\n\
+        let sections = "[listen]\netcd = \"10.0.0.1:2\"\n[timing]\nheartbeat = \"20ms\"\n[backup]\nfolder = \"b\"\nkeep = \"1h\"\n\
                         [etcd]\ntls_certificate = \"c\"\ntls_key = \"k\"\ntls_client_authorities = \"a\"\n\
                         [zookeeper]\nwords = \"ruok,mntr\"\n";
         let parse = |text: &str| crate::config::parse(Path::new("folder/m.toml"), text).unwrap().configuration;
@@ -229,6 +229,14 @@ mod tests {
         }
         let (text, new) = added("h4", "h1", "[listen]\nadmin = \"127.0.0.1:7281\"\netcd = \"h1:2379\"\n");
         assert_eq!(new.listen, [("admin", "127.0.0.1:7282".to_owned())].into(), "{text}");
+    }
+
+    #[test]
+    fn a_new_member_listens_on_every_interface_where_the_other_one_does() {
+        let listen = "[listen]\npeer = '[::]:7271'\nadmin = '0.0.0.0:7281'\netcd = '[::]:9'\nredis = '[::]:6379'\n";
+        let (text, new) = added("h4", "h1", &format!("{listen}[console]\nlisten = '[::]:8000'\n"));
+        assert_eq!(new.listen, [("admin", "0.0.0.0:7282".to_owned()), (PEER, "[::]:7272".to_owned())].into(), "{text}");
+        assert_eq!(new.console.listen, ["[::]:8000"]);
     }
 
     #[test]

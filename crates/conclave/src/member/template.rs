@@ -85,6 +85,7 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
         }
     }
     values.extend(closed_ports(ports(), new, like));
+    values.extend(wildcards(new, like));
     let mut text = String::new();
     if !values.is_empty() {
         let _ = writeln!(text, "\n# Copied from {}. This member needs the files named here as well.", like.member);
@@ -159,6 +160,20 @@ fn closed_ports(ports: impl Iterator<Item = Port>, new: &MemberLine, like: &Conf
     let own = closed.filter_map(|(port, list)| {
         let listed = Address::read(all.get(*port)?).filter(|listed| !listed.is_loopback())?;
         Some((format!("listen.{port}"), Address { port: listed.port, ..addresses(list).next()? }.to_string()))
+    });
+    own.collect()
+}
+
+/// The keys of `[listen]` that open a port on every interface: the new member's name may lead to loopback on its machine too.
+fn wildcards(new: &MemberLine, like: &Configuration) -> BTreeMap<String, String> {
+    let own = like.listen.iter().filter_map(|(port, list)| {
+        let listed = if *port == PEER { &new.peer } else { new.client.get(*port)? };
+        let listed = Address::read(listed).filter(|listed| !listed.is_loopback())?;
+        // With another number than the listed one, the port is behind a proxy.
+        let usual = Address::read(like.own().addresses.get(port)?)?.port;
+        let moved = |old: Address| (old.is_any() && old.port == usual).then(|| Address::on(&old.host, listed.port));
+        let list: Option<Vec<String>> = addresses(list).map(|old| Some(moved(old)?.to_string())).collect();
+        Some((format!("listen.{port}"), list?.join(",")))
     });
     own.collect()
 }

@@ -85,7 +85,7 @@ fn a_later_run_keeps_secrets_edits_and_the_instance() {
     for (file, text) in first.iter().filter(|(file, _)| !file.ends_with(".sh") && !file.ends_with(".toml")) {
         assert_eq!(files[file], *text, "{file}");
     }
-    for part in ["# Ours.", "folder=/etc/conclave/b\n", "redis = \"[fd00::2]:6479\"", "listen = \"c.example:7382\""] {
+    for part in ["# Ours.", "folder=/etc/conclave/b\n", "redis = \"[fd00::2]:6479\"", "redis = \"[::]:6479\""] {
         assert!(files["m3.sh"].contains(part), "{part} is missing in\n{}", files["m3.sh"]);
     }
     let checked = workstation.succeeds("config check --config m3/conclave.toml");
@@ -97,6 +97,34 @@ fn a_later_run_keeps_secrets_edits_and_the_instance() {
     let files = workstation.files();
     assert!(!files.contains_key("join-m1.sh") && !files["m2/conclave.toml"].contains("a.example"));
     assert!(files.values().any(|text| *text == first["m1/member.key"]), "a key is lost");
+}
+
+#[test]
+fn members_with_host_names_listen_on_every_interface() {
+    for (hosts, wildcards) in [("node1,node2", 4), ("10.0.0.1,node2", 4), ("10.0.0.1,fd00::2", 0), ("localhost", 0)] {
+        let workstation = Workstation(tempfile::tempdir().unwrap());
+        workstation.succeeds(&format!("config init --protocols etcd --hosts {hosts}"));
+        for (_, file) in workstation.files().iter().filter(|(name, _)| name.ends_with(".toml")) {
+            assert_eq!(file.matches("\"[::]:").count(), wildcards, "peer, etcd, admin and console: {file}");
+        }
+    }
+}
+
+#[test]
+fn a_protocol_is_closed_by_its_address_and_opened_again() {
+    let workstation = Workstation::new();
+    workstation.succeeds("config init --protocols redis");
+    let open = &workstation.files()["m1/conclave.toml"];
+    let check = || workstation.succeeds("config check --config m1/conclave.toml");
+    for (deleted, warns) in [(&["etcd = "][..], false), (&["etcd = \"a", "etcd = \"[fd00"], true)] {
+        let lines = open.lines().filter(|line| !deleted.iter().any(|start| line.starts_with(start)));
+        workstation.write("m1/conclave.toml", &lines.collect::<Vec<_>>().join("\n"));
+        let checked = check();
+        assert!(!checked.contains(":2479") && checked.contains("listen.etcd has no effect") == warns, "{checked}");
+
+        workstation.succeeds("config install --config m1/conclave.toml --protocol etcd");
+        assert!(check().contains("[::]:2479"));
+    }
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! The members in the folder, and their configuration files. The folder `mN` with a `conclave.toml` is the member `mN`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use anyhow::{Context as _, bail, ensure};
 use frontend::FrontEnd;
-use settings::translation::Address;
+use settings::translation::{Address, EVERY_INTERFACE, is_loopback};
 
 use super::CONSOLE_PORT;
 use super::folder::Folder;
@@ -59,26 +60,35 @@ pub(super) fn first(folder: &Folder) -> anyhow::Result<Configuration> {
     Ok(load(folder)?.into_iter().next().context("the folder has no member")?.configuration)
 }
 
-/// Writes the file of a new cluster's first member. It serves no protocol yet.
-pub(super) fn found(folder: &mut Folder, ensemble: &str, data: &str, instance: &Instance, host: &str) {
-    let ports = ports().filter(|port| [PEER, ADMIN].contains(&port.name));
-    let addresses = ports.map(|port| (port.name, instance.address(host, port.standard()))).collect();
+/// Writes the file of a new cluster's member on the first of its hosts. It serves no protocol yet.
+pub(super) fn found(folder: &mut Folder, ensemble: &str, data: &str, instance: &Instance, hosts: &[String]) {
+    let host = &hosts[0];
+    let ports = || ports().filter(|port| [PEER, ADMIN].contains(&port.name));
+    let addresses = ports().map(|port| (port.name, instance.address(host, port.standard()))).collect();
     let member = Member { id: 1, name: "m1".to_owned(), addresses, ..Member::default() };
     let [ensemble, data] = [ensemble, data].map(|text| toml::Value::String(text.to_owned()));
     let mut text = format!("ensemble = {ensemble}\nmember = \"m1\"\ndata = {data}\n{}", edit::entry(&member));
 
+    // On its own machine, a name often leads to loopback. And a member that listens on a name cannot start without DNS.
+    let is_name = |host: &String| !is_loopback(host) && host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
+    let has_names = hosts.iter().any(is_name);
+    let listened = |usual| instance.address(if has_names { EVERY_INTERFACE } else { host }, usual);
     let keys = [
         ("admin.anonymous_role", "monitor"),
         ("admin.operators_file", "operators"),
         ("admin.readers_file", "readers"),
         ("bootstrap.require_all", "true"),
-        ("console.listen", &instance.address(host, CONSOLE_PORT)),
+        ("console.listen", &listened(CONSOLE_PORT)),
         ("console.single_login", "true"),
         ("peers.tls_authorities", "members-ca.pem"),
         ("tls.certificate", "member.pem"),
         ("tls.key", "member.key"),
     ];
-    for (section, lines) in written(&keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into()).sections {
+    let mut keys = BTreeMap::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    if has_names {
+        keys.extend(ports().map(|port| (format!("listen.{}", port.name), listened(port.standard()))));
+    }
+    for (section, lines) in written(&keys).sections {
         text += &format!("\n[{section}]\n{lines}");
     }
     folder.set(&file("m1"), text);

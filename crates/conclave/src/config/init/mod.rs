@@ -126,12 +126,11 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 /// Begins a new cluster with the file of its first member.
 fn found(folder: &mut Folder, arguments: &Arguments, hosts: &[String]) -> anyhow::Result<Instance> {
     let output = arguments.output.display();
-    let Some(host) = hosts.first().filter(|_| !arguments.protocols.is_empty()) else {
-        bail!(
-            "{output} has no files of an earlier run: name their folder with --output, or set --hosts and --protocols \
-             for a new cluster"
-        );
-    };
+    ensure!(
+        !hosts.is_empty() && !arguments.protocols.is_empty(),
+        "{output} has no files of an earlier run: name their folder with --output, or set --hosts and --protocols \
+         for a new cluster"
+    );
     let is_empty = std::fs::read_dir(&arguments.output).map_or(true, |mut entries| entries.next().is_none());
     ensure!(is_empty, "{output} is not empty: choose a new folder with --output, so that no key is replaced");
     arguments.operator.iter().try_for_each(|name| credentials::check_user("--operator", name))?;
@@ -140,7 +139,7 @@ fn found(folder: &mut Folder, arguments: &Arguments, hosts: &[String]) -> anyhow
     let data = arguments.data.clone().unwrap_or_else(|| instance.data_folder());
     instance.check_data(&data)?;
     let ensemble = arguments.ensemble.as_deref().or(instance.name.as_deref()).unwrap_or("main");
-    members::found(folder, ensemble, &data, instance, host);
+    members::found(folder, ensemble, &data, instance, hosts);
     Ok(instance.clone())
 }
 

@@ -122,7 +122,7 @@ folder={path}
     exit
 fi
 for other in {others}; do
-    if conclave health --config conclave.toml --member $other > /dev/null 2>&1; then
+    if conclave health --config conclave.toml --member $other --remote > /dev/null 2>&1; then
         echo "the cluster runs already, and its accounts may have changed: use join-{name}.sh" >&2
         exit 1
     fi

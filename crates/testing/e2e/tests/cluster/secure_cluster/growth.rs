@@ -51,11 +51,7 @@ fn a_cluster_gets_a_protocol_and_other_machines_and_keeps_the_edits() {
     machines.succeeds(
         "ssh root@10.0.0.3 'systemctl stop conclave; find /etc/conclave /var/lib/conclave -mindepth 1 -delete'",
     );
-    wait_for_output(
-        &machines,
-        "curl --silent --output /dev/null --write-out '%{http_code}' 10.0.0.1:7281/health",
-        "200",
-    );
+    wait_until_ready(&machines, "10.0.0.1");
     fails(&machines, "ssh root@10.0.0.3 sh < m3.sh", "use join-m3.sh");
     machines.succeeds(&replace.repeat(2));
     serves_with_the_edits(&machines, "10.0.0.3");
@@ -65,6 +61,50 @@ fn a_cluster_gets_a_protocol_and_other_machines_and_keeps_the_edits() {
     let by_hand = blocks(MEMBERSHIP).into_iter().find(|block| block.commands.contains("member add")).unwrap().commands;
     let by_hand = by_hand.replace("conclave member", "ssh root@10.0.0.1 conclave member").replace("m1.toml", FILE);
     shows(&machines.succeeds(&by_hand), &["m4.toml: OK"]);
+}
+
+/// Gives the four machines the names node1 to node4. As on Debian, a machine's own name leads to loopback.
+const NAMES: &str = r#"for n in 1 2 3 4; do
+    ln -s 10.0.0.$n /run/machines/node$n
+    echo "10.0.0.$n node$n" | tee -a /etc/hosts >> names
+done
+for n in 1 2 3 4; do sed "s/10.0.0.$n/127.0.1.1/" names | ssh node$n 'cat >> /etc/hosts'; done
+"#;
+
+#[test]
+fn machines_whose_own_names_lead_to_loopback_form_a_cluster_that_grows() {
+    let machines = Machines::start();
+    machines.add("10.0.0.4");
+    machines.succeeds(NAMES);
+    let by_name = |step: &str| machines.succeeds(&step.replace("10.0.0.", "node"));
+    let [init, start, _, _, _, _, _] = steps(FIRST_CLUSTER);
+    by_name(&(init.replace("--protocols all", "--protocols etcd") + &start));
+    wait_for_status(&machines, "1 voter may fail");
+
+    let [protocol] = steps(ADD_PROTOCOL);
+    let [add, _, _] = steps(MACHINES);
+    by_name(&format!("{protocol}cp clients/* .\nconclave config init --hosts node1,node2,node3,node4"));
+    wait_until_ready(&machines, "node1");
+    fails(&machines, "ssh root@node4 sh < m4.sh", "use join-m4.sh");
+    by_name(&add);
+    for host in ["node1", "node4"] {
+        is_answered(&machines, &over_tls(host, 2181, Some("zookeeper-app")), "ruok", "imok");
+        machines.succeeds(&format!("curl --silent --cacert members-ca.pem https://{host}:7282/"));
+    }
+
+    // The line in `[listen]` stays.
+    let close =
+        format!("sed -i '/^zookeeper = .node/d' {FILE}; grep '^zookeeper = ' {FILE}; systemctl restart conclave");
+    shows(&machines.succeeds(&format!("ssh node4 \"{close}\"")), &["[::]:2181"]);
+    fails(&machines, &over_tls("node4", 2181, Some("zookeeper-app")), "Connection refused");
+}
+
+fn wait_until_ready(machines: &Machines, host: &str) {
+    wait_for_output(
+        machines,
+        &format!("curl --silent --output /dev/null --write-out '%{{http_code}}' {host}:7281/health"),
+        "200",
+    );
 }
 
 fn list(machines: &Machines) -> String {
