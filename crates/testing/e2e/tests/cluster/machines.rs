@@ -20,6 +20,10 @@ mkdir /etc/conclave
 install -d -o conclave -g conclave -m 0700 /var/lib/conclave
 ";
 
+/// systemd gives each member a session of its own, and Linux's autogroups give each session the same CPU time. All tests share one
+/// session, so thirty members would starve them. With this weight, a member counts like one of about ten tests.
+const FAIR_SHARE: &str = "ExecStartPost=-+sh -c 'echo 10 > /proc/$$MAINPID/autogroup'";
+
 pub(crate) struct Machines(conclave_e2e::machines::Machines);
 
 impl Machines {
@@ -44,7 +48,7 @@ impl Machines {
             let file = format!("{folder}/conclave.toml");
             let edit = format!("ExecStartPre=+sh -c \"grep -q election_min {file} || sed -i {steady} {file}\"");
             let write = format!("ssh {host} 'cat > /etc/systemd/system/{unit}.service; systemctl daemon-reload'");
-            assert!(self.shell(&write, &format!("{shipped}\n[Service]\n{edit}\n")).success);
+            assert!(self.shell(&write, &format!("{shipped}\n[Service]\n{edit}\n{FAIR_SHARE}\n")).success);
         }
     }
 

@@ -15,7 +15,9 @@ fn certificates_are_renewed_and_cas_replaced_while_the_members_serve() {
     assert!(file.contains("notAfter=") && file == served, "{compared}");
     wait_for_output(&machines, &status, &fingerprint(&machines, "cat m1/member.pem"));
 
-    machines.succeeds(&format!("{sign}cp m1.sh first.sh\n{renew_one}{renew_others}{renew_clients}"));
+    for step in [&sign, "cp m1.sh first.sh", &renew_one, &renew_others, &renew_clients] {
+        machines.succeeds(step);
+    }
     machines.succeeds("openssl verify -x509_strict -verify_ip 10.0.0.1 -CAfile clients/members-ca.pem m1/member.pem");
     assert_ne!(machines.succeeds(&compare), compared);
     fails(&machines, "ssh root@10.0.0.1 sh < first.sh", "is newer than the script");
@@ -87,7 +89,9 @@ done
 fn certificates_from_openssl_are_renewed_with_their_names() {
     let machines = started_cluster();
     let [_, _, sign, renew_one, renew_others, _, trust_both, _, _] = steps(PAGE);
-    machines.succeeds(&format!("{BY_OPENSSL}{sign}{trust_both}{renew_one}{renew_others}"));
+    for step in [BY_OPENSSL, &sign, &trust_both, &renew_one, &renew_others] {
+        machines.succeeds(step);
+    }
     let renewed =
         machines.succeeds("openssl x509 -noout -subject -ext subjectAltName -nameopt compat -in m2/member.pem");
     shows(&renewed, &["/O=Example/CN=m2", "IP Address:10.0.0.2, DNS:all.example"]);
