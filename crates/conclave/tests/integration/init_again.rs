@@ -180,6 +180,36 @@ fn a_further_ca_stays_trusted_while_one_is_replaced() {
 }
 
 #[test]
+fn a_trusted_ca_stays_although_the_folder_cannot_sign_with_it() {
+    let workstation = Workstation::new();
+    let elsewhere = Workstation(tempfile::tempdir().unwrap());
+    elsewhere.succeeds("config init --hosts a.example --protocols etcd --ensemble company");
+    let own = elsewhere.files();
+    let replaced = ["m1/etcd-ca.pem", "m1/members-ca.pem", "m1/member.pem", "m1/member.key"];
+    for file in replaced {
+        workstation.write(file, &own[file]);
+    }
+    workstation.succeeds("config init");
+    let before = workstation.files();
+    assert!(replaced.iter().all(|file| before[*file] == own[*file]), "an edit is undone");
+
+    fs::remove_dir_all(workstation.0.path().join("authorities")).unwrap();
+    workstation.succeeds("config init --protocols etcd");
+    let files = workstation.files();
+    assert!(!files.contains_key("authorities/etcd-ca.pem") && files["m2/etcd-ca.pem"] == before["m2/etcd-ca.pem"]);
+}
+
+#[test]
+fn no_host_and_no_data_folder_becomes_shell_code() {
+    let workstation = Workstation(tempfile::tempdir().unwrap());
+    let printed = workstation.succeeds("config init --hosts a&b --protocols redis --data /var/lib/conclave-c&d");
+    assert!(printed.contains("ssh root@'a&b' sh"), "{printed}");
+    fs::remove_file(workstation.0.path().join("m1.sh")).unwrap();
+    workstation.succeeds("config init");
+    assert!(workstation.files()["m1.sh"].contains("folder=/etc/conclave\n"));
+}
+
+#[test]
 fn a_machine_takes_only_files_that_fit_and_that_replace_known_ones() {
     let workstation = Workstation::new();
     let first = workstation.files();

@@ -156,8 +156,8 @@ impl Credentials<'_> {
         Ok(())
     }
 
-    /// Makes the files of trusted CAs follow `authorities`. Retired CAs go, and the operator's further ones stay. A file without the
-    /// present CA is outdated: that CA was replaced by hand.
+    /// Makes the files of trusted CAs follow `authorities`. Retired CAs go, and the operator's own ones stay. A file is outdated
+    /// if it lacks the CA of all members' certificates: that CA was replaced by hand.
     pub(super) fn spread(&mut self, name: &str) {
         let lines = |text: &str| format!("{}\n", text.trim());
         let path = format!("{}.pem", present(name));
@@ -167,9 +167,16 @@ impl Credentials<'_> {
         let mut retired: Vec<String> = retired.filter_map(|file| self.folder.get(&file).map(lines)).collect();
         retired.retain(|old| *old != present);
 
+        let is_signed = |stem: &String| self.pem(stem).is_none_or(|own| is_from(own, &present));
+        let is_needed = name == MEMBERS && self.certificates(name).iter().all(is_signed);
+
         for file in self.trust_files(name) {
-            let text = self.folder.get(&file).filter(|text| text.contains(&present)).unwrap_or(&present).to_owned();
-            let text = retired.iter().fold(text, |text, old| text.replace(old, ""));
+            let stated =
+                self.folder.get(&file).filter(|text| !is_needed || text.contains(&present)).unwrap_or(&present);
+            let mut text = retired.iter().fold(stated.to_owned(), |text, old| text.replace(old, ""));
+            if text != stated && !text.contains(&present) {
+                text.insert_str(0, &present);
+            }
             // The machines may have this version, so the folder must know it as replaced.
             self.folder.set(&file, text.clone());
             if let Some(next) = next.as_ref().filter(|next| !text.contains(*next)) {
@@ -180,7 +187,9 @@ impl Credentials<'_> {
 
     /// Returns whether the CA is new. The members get its certificate, and never its key.
     fn add_authority(&mut self, name: &str) -> anyhow::Result<bool> {
-        let is_new = self.folder.list(&format!("{}.", present(name))).is_empty();
+        // The operator may keep `authorities` elsewhere. A second CA would lock out the clients of the first.
+        let is_trusted = self.trust_files(name).iter().any(|file| self.folder.get(file).is_some());
+        let is_new = !is_trusted && self.folder.list(&format!("{}.", present(name))).is_empty();
         if is_new {
             self.set_pair(&present(name), Authority::new(&format!("{name} of {}", self.ensemble))?.own());
         }

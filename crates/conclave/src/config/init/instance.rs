@@ -21,7 +21,7 @@ pub(super) struct Instance {
 }
 
 /// These characters need no escape in the name of a unit, a path or a script.
-fn parse_name(text: &str) -> Result<String, String> {
+pub(super) fn parse_name(text: &str) -> Result<String, String> {
     let is_plain = text.chars().all(|one| one.is_ascii_alphanumeric() || "-_".contains(one));
     let is_valid = is_plain && text.starts_with(char::is_alphanumeric) && text.len() <= 64;
     is_valid

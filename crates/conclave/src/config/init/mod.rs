@@ -151,6 +151,8 @@ fn continued(folder: &Folder, arguments: &Arguments) -> anyhow::Result<Instance>
         Some(path) => path.strip_prefix("/etc/conclave/"),
         None => stated.name.as_deref().or(first.data.strip_prefix("/var/lib/conclave-")),
     };
+    // The scripts have the name without quotes.
+    let name = name.filter(|name| instance::parse_name(name).is_ok());
     let offset = first.own().port_offset();
     let operators = folder.get(&format!("{}/operators", first.member)).unwrap_or_default();
     let has_operator = |name: &String| operators.lines().any(|line| line.starts_with(&format!("{name}:")));

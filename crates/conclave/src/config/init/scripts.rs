@@ -52,8 +52,9 @@ pub(super) fn write(folder: &mut Folder, instance: &Instance, added: &[&FrontEnd
     let members = members::list(folder)?;
     for loaded in members::load(folder)? {
         let member = loaded.configuration.own();
-        folder.set(&format!("{}.sh", member.name), of_member(folder, instance, member, &members));
-        folder.set(&format!("join-{}.sh", member.name), join(folder, instance, member, &loaded.configuration.data)?);
+        let data = &loaded.configuration.data;
+        folder.set(&format!("{}.sh", member.name), of_member(folder, instance, member, data, &members));
+        folder.set(&format!("join-{}.sh", member.name), join(folder, instance, member, data)?);
     }
     for protocol in crate::protocols::FRONT_ENDS {
         let file = format!("add-{}.sh", protocol.name);
@@ -91,7 +92,7 @@ fn wait(condition: &str) -> String {
 const IS_READY: &str = "conclave health --config \"$folder/conclave.toml\" > /dev/null 2>&1";
 
 /// Starts a member of a new cluster, or installs its new certificates. The last member completes the cluster, and waits for it.
-fn of_member(folder: &Folder, instance: &Instance, member: &Member, members: &[Member]) -> String {
+fn of_member(folder: &Folder, instance: &Instance, member: &Member, data: &str, members: &[Member]) -> String {
     let name = &member.name;
     let mut files = folder.list(&format!("{name}/"));
     files.retain(|file| !file.contains('/'));
@@ -111,6 +112,7 @@ fn of_member(folder: &Folder, instance: &Instance, member: &Member, members: &[M
 
     let others: Vec<&str> = members.iter().map(|other| other.name.as_str()).filter(|other| other != name).collect();
     let others = others.join(" ");
+    let data = shell_word(data);
     let wait = if members.last() == Some(member) { wait(IS_READY) } else { String::new() };
     let path = instance.configuration_folder();
     let unit = instance.unit();
@@ -119,15 +121,18 @@ fn of_member(folder: &Folder, instance: &Instance, member: &Member, members: &[M
 folder={path}
 {PREPARE}{puts}if [ -e "$folder/conclave.toml" ]; then
     conclave config install --config "$folder/conclave.toml" --member {name} {renewed}{replaces}
-    exit
-fi
+    # The first run may have ended before it started the member.
+    cd "$folder"
+    if [ -e {data}/log ] || [ "$(systemctl is-enabled {unit})" != disabled ]; then exit; fi
+else
 for other in {others}; do
     if conclave health --config conclave.toml --member $other --remote > /dev/null 2>&1; then
         echo "the cluster runs already, and its accounts may have changed: use join-{name}.sh" >&2
         exit 1
     fi
 done
-{MOVE_IN}systemctl enable --now {unit}
+{MOVE_IN}fi
+systemctl enable --now {unit}
 {wait}"#
     )
 }

@@ -14,7 +14,7 @@ fn shown(folder: &Folder, file: &str) -> String {
 }
 
 fn ssh(member: &Member) -> String {
-    format!("ssh root@{}", member.host().trim_matches(['[', ']']))
+    format!("ssh root@{}", shell_word(member.host().trim_matches(['[', ']'])))
 }
 
 /// The command that runs the script `NAME.sh` on a member.

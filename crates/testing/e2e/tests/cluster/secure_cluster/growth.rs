@@ -41,6 +41,8 @@ fn a_cluster_gets_a_protocol_and_other_machines_and_keeps_the_edits() {
     serves_with_the_edits(&machines, "10.0.0.4");
     shows(&list(&machines), &["(4 members)", "zookeeper 10.0.0.4:2181"]);
 
+    // A pasted block goes on after an error.
+    fails(&machines, &format!("set +e\n{}", remove.replace("remove m4 --config", "remove m9 --config")), "m9");
     machines.succeeds(&remove);
     fails(&machines, &remove, "m4");
     shows(&list(&machines), &["(3 members)"]);
@@ -66,9 +68,9 @@ fn a_cluster_gets_a_protocol_and_other_machines_and_keeps_the_edits() {
 /// Gives the four machines the names node1 to node4. As on Debian, a machine's own name leads to loopback.
 const NAMES: &str = r#"for n in 1 2 3 4; do
     ln -s 10.0.0.$n /run/machines/node$n
-    echo "10.0.0.$n node$n" | tee -a /etc/hosts >> names
+    echo "10.0.0.$n node$n" | tee -a /etc/hosts >> /run/names
 done
-for n in 1 2 3 4; do sed "s/10.0.0.$n/127.0.1.1/" names | ssh node$n 'cat >> /etc/hosts'; done
+for n in 1 2 3 4; do sed "s/10.0.0.$n/127.0.1.1/" /run/names | ssh node$n 'cat >> /etc/hosts'; done
 "#;
 
 #[test]
@@ -78,7 +80,10 @@ fn machines_whose_own_names_lead_to_loopback_form_a_cluster_that_grows() {
     machines.succeeds(NAMES);
     let by_name = |step: &str| machines.succeeds(&step.replace("10.0.0.", "node"));
     let [init, start, _, _, _, _, _] = steps(FIRST_CLUSTER);
-    by_name(&(init.replace("--protocols all", "--protocols etcd") + &start));
+    by_name(&init.replace("--protocols all", "--protocols etcd"));
+    // The connection ends just before the script starts its member.
+    machines.succeeds("sed '/^systemctl enable/,$d' m1.sh | ssh root@node1 sh");
+    by_name(&start);
     wait_for_status(&machines, "1 voter may fail");
 
     let [protocol] = steps(ADD_PROTOCOL);
