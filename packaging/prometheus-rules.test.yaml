@@ -130,3 +130,22 @@ tests:
         eval_time: 17m
         exp_samples:
           - { labels: '{alertname="ConclaveRefusals"}', value: 1 }
+  - name: a member crashes every few minutes
+    interval: 1m
+    input_series:
+      - series: 'up{job="conclave", instance="m1"}'
+        values: 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0 1 1
+    promql_expr_test:
+      - expr: count by (alertname, kind) (count_over_time(ALERTS{alertstate="firing"}[3h]))
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="ConclaveMemberFlaps"}', value: 1 }
+  - name: admin addresses that listen only on loopback raise nothing
+    interval: 1m
+    input_series:
+      - series: 'conclave_problems{job="conclave", instance="m1", kind="unreachable_members", severity="warning"}'
+        values: 1x30
+    promql_expr_test:
+      - expr: count by (alertname, kind) (count_over_time(ALERTS{alertstate="firing"}[3h]))
+        eval_time: 30m
+        exp_samples: []

@@ -17,10 +17,11 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the problem {{ $labels.kind }}{{ with $labels.protocol }} in {{ . }}{{ end }}"
           action: Run `conclave status`, which names the remedy.
-      # A cluster with one application may keep `open_steps`. The other exceptions have the rules below.
+      # A cluster with one application may keep `open_steps`, and one whose admin addresses are local `unreachable_members`.
+      # The other exceptions have the rules below.
       - alert: ConclaveWarning
         expr: max by (job, protocol, kind) (conclave_problems{severity="warning",
-          kind!~"open_steps|settings_differ|access_files_differ|mixed_versions|disconnected_members|limit_refusals"}) > 0
+          kind!~"open_steps|unreachable_members|settings_differ|access_files_differ|mixed_versions|disconnected_members|limit_refusals"}) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -57,6 +58,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: Restart the member, or replace it.
+      # Each short return would start the wait of the rules above again.
+      - alert: ConclaveMemberFlaps
+        expr: changes(up{job=~"conclave.*", protocol=""}[1h]) >= 10
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has stopped answering five times within an hour"
+          action: Read the member's log for the cause of its restarts, or check the network.
       - alert: ConclaveClusterDown
         expr: max by (job) (up{job=~"conclave.*"}) == 0
         for: 5m
