@@ -26,6 +26,7 @@ jobs:
           # The suites run many programs of others. Only the last step gets the token.
           persist-credentials: false
       - uses: ./.github/actions/installers
+      - run: apt-get install --yes --no-install-recommends build-essential debhelper help2man
       # The outcomes of the originals, and what the gate of a release would otherwise build.
       - uses: actions/cache/restore@v4
         with:

@@ -48,6 +48,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<ExitCode> {
     must_succeed(Command::new(pinned::folder(root).join("bin/shellcheck")).args(&sources.shell).current_dir(root))?;
     // It finds the workflows itself, fails if there are none, and checks their commands with ShellCheck.
     must_succeed(Command::new(pinned::actionlint(root)?).env("PATH", pinned::search_path(root)?).current_dir(root))?;
+    alerts(root)?;
     javascript(root, &sources.javascript)?;
     python(root, &sources.python)?;
     folders(&sources.go).into_iter().try_for_each(|package| pinned::vet(root, package))?;
@@ -89,6 +90,14 @@ fn needs_types(path: &Path) -> bool {
 
 fn folders(files: &[PathBuf]) -> BTreeSet<&Path> {
     files.iter().filter_map(|file| file.parent()).collect()
+}
+
+/// Prometheus's own tool reads the alert rules, and runs their tests.
+fn alerts(root: &Path) -> anyhow::Result<()> {
+    let promtool = pinned::debian::PROMETHEUS.unpack(root)?.join("usr/bin/promtool");
+    must_succeed(
+        Command::new(promtool).args(["test", "rules", "packaging/prometheus-rules.test.yaml"]).current_dir(root),
+    )
 }
 
 /// ESLint, and TypeScript's strict check of the types in the comments.

@@ -127,6 +127,7 @@ fn tools_of(program: &str) -> &'static [Tool] {
         "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
         "train" => &[Tool::Redis, Tool::Utilities],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
+        "operations" => &[Tool::Etcd, Tool::Kafka, Tool::Redis, Tool::RocketMq, Tool::Utilities],
         "chart" | "kubernetes" => &[Tool::Utilities],
         "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],
         "bench workers" => &[Tool::Etcd, Tool::GoWorkers],

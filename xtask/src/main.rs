@@ -16,6 +16,7 @@ mod machine;
 mod manual;
 mod mutants;
 mod old_server;
+mod operations;
 mod package;
 mod pinned;
 mod portable;
@@ -171,6 +172,15 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Perform an operator's year on the Debian package under systemd, and count its cost; needs root (see `-- --help`)
+    Operations {
+        /// Test the server, the units and the alerts of this commit instead
+        #[arg(long)]
+        commit: Option<String>,
+        /// Operations, and options of the run
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Run all protocols on one cluster for an hour, under random faults; needs root (see `-- --help`)
     Soak {
         /// Options of the soak, or a crate of `crates/core` for its own soak test: `soak state -- <first seed> <minutes>`
@@ -237,6 +247,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
+        Command::Operations { commit, arguments } => operations::run(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),
         Command::Portable => portable::run(&root()),
         Command::Stories { length, random } => long::stories(&root(), length, random),

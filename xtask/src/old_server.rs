@@ -7,15 +7,25 @@ use std::process::Command;
 use anyhow::Context as _;
 
 use crate::long::must_succeed;
-use crate::{cargo, git, pinned};
+use crate::{cargo, git, package, pinned};
 
 /// The versions whose members are replaced without downtime, the newest first.
 pub(crate) const SUPPORTED: [&str; 5] = ["1f8c53f7", "d1fb5d7d", "d22321b", "82c7595", "00e08fa"];
 
 /// The path of a commit's server. It is built with today's settings of the profile, so that a comparison measures only the code.
 pub(crate) fn built(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {
+    build(root, commit, profile, false)
+}
+
+/// The path of a commit's server, unoptimised, but linked as that of its packages.
+pub(crate) fn built_statically(root: &Path, commit: &str) -> anyhow::Result<PathBuf> {
+    build(root, commit, "dev", true)
+}
+
+fn build(root: &Path, commit: &str, profile: &str, is_static: bool) -> anyhow::Result<PathBuf> {
     let hash = git::resolve(root, commit)?;
-    let folder = pinned::folder(root).join("commits").join(format!("{hash}-{profile}"));
+    let suffix = if is_static { "-static" } else { "" };
+    let folder = pinned::folder(root).join("commits").join(format!("{hash}-{profile}{suffix}"));
     let program = folder.join("conclave");
     let manifest = fs::read_to_string(root.join("Cargo.toml"))?;
     let (_, profiles) = split_at_profiles(&manifest)?;
@@ -29,15 +39,22 @@ pub(crate) fn built(root: &Path, commit: &str, profile: &str) -> anyhow::Result<
         fs::write(tree.join("Cargo.toml"), [split_at_profiles(&old)?.0, profiles].concat())?;
 
         let mut build = cargo::with_low_priority();
-        build.args(["build", "--quiet", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
-        must_succeed(build.args(cargo::WITH_SYMBOLS).current_dir(&tree))?;
+        build.arg(if is_static { "rustc" } else { "build" }).args(cargo::WITH_SYMBOLS);
+        build.args(["--quiet", "--package", "conclave", "--profile", profile, "--target-dir", "target"]);
+        if is_static {
+            build.args(["--bin", "conclave", "--", "-Ctarget-feature=+crt-static"]);
+            let lookup = tree.join(package::NAME_LOOKUP);
+            build.args(lookup.exists().then(|| format!("-Clink-arg={}", lookup.display())));
+        }
+        must_succeed(build.current_dir(&tree))?;
         fs::rename(tree.join("target").join(cargo::folder_of(profile)).join("conclave"), &program)?;
         Ok(fs::remove_dir_all(tree)?)
     })?;
     Ok(program)
 }
 
-fn unpack(root: &Path, commit: &str, tree: &Path) -> anyhow::Result<()> {
+/// Writes the files of a commit into a new folder.
+pub(crate) fn unpack(root: &Path, commit: &str, tree: &Path) -> anyhow::Result<()> {
     fs::create_dir(tree)?;
     let archive = tree.join("source.tar");
     must_succeed(Command::new("git").args(["archive", commit, "--output"]).arg(&archive).current_dir(root))?;

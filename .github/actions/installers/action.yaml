@@ -18,5 +18,5 @@ runs:
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         apt-get update
-        apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv
+        apt-get install --yes --no-install-recommends default-jdk-headless maven python3-venv systemd
         rustup component add clippy rustfmt

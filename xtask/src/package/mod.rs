@@ -16,9 +16,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 
+pub(crate) use self::program::NAME_LOOKUP;
 use self::program::{Architecture, Program};
 use crate::cargo::WITH_S3;
 use crate::long::must_succeed;
+use crate::old_server;
 use crate::screen::say;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -32,7 +34,8 @@ const CHART: &str = concat!("conclave-", env!("CARGO_PKG_VERSION"), ".tgz");
 const CHECKSUMS: &str = "SHA256SUMS";
 
 /// The files from which the program is built, as git's pathspecs. The program contains its date, so another date means another build.
-const SOURCES: [&str; 7] = ["Cargo.toml", "Cargo.lock", "crates", program::NAME_LOOKUP, ":!crates/testing", ":!*/tests/*", ":!*.md"];
+const SOURCES: [&str; 7] =
+    ["Cargo.toml", "Cargo.lock", "crates", NAME_LOOKUP, ":!crates/testing", ":!*/tests/*", ":!*.md"];
 
 /// The ways to install the program.
 #[derive(Subcommand)]
@@ -96,6 +99,34 @@ fn release(staging: &Staging, choice: &Choice) -> anyhow::Result<()> {
 fn one(staging: &Staging, choice: &Choice, pack: Packer) -> anyhow::Result<()> {
     pack(staging, &program::build(staging, choice)?)?;
     finish(&staging.root.join(RELEASE))
+}
+
+/// `cargo xtask package deb`.
+pub(crate) fn build_debian(root: &Path) -> anyhow::Result<()> {
+    one(&Staging::new(root)?, &Choice { architecture: Architecture::NATIVE, without_training: false }, debian::pack)
+}
+
+/// The path of the Debian package for this machine.
+pub(crate) fn debian_file(root: &Path) -> PathBuf {
+    root.join(RELEASE).join(debian::file_name("conclave", Architecture::NATIVE))
+}
+
+/// A folder with the packaging of this tree or of a commit. Packages that are made there never mix with those of a release.
+pub(crate) fn trial_source(root: &Path, commit: Option<&str>) -> anyhow::Result<PathBuf> {
+    let staging = Staging::new(root)?;
+    let source = staging.folder(&format!("trial-{}", commit.unwrap_or("tree")))?.join("source");
+    match commit {
+        Some(commit) => old_server::unpack(root, commit, &source)?,
+        None => staging.copy(&["packaging", "CHANGELOG.md"], &source)?,
+    }
+    Ok(source)
+}
+
+/// Makes a Debian package of this server in a [`trial_source`], and returns its path.
+pub(crate) fn debian_of(source: &Path, server: &Path) -> anyhow::Result<PathBuf> {
+    let staging = Staging::new(source)?;
+    debian::pack(&staging, &program::given(&staging, server)?)?;
+    Ok(debian_file(source))
 }
 
 /// The repository, and the date of all files that are made from it.

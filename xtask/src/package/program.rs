@@ -20,7 +20,7 @@ pub(super) const COMPLETIONS: [(&str, &str); 3] =
     [("bash", "conclave.bash"), ("zsh", "_conclave"), ("fish", "conclave.fish")];
 
 /// The linker's driver compiles this file, which makes glibc's look-ups of names safe in a static program.
-pub(super) const NAME_LOOKUP: &str = "packaging/name_lookup.c";
+pub(crate) const NAME_LOOKUP: &str = "packaging/name_lookup.c";
 
 /// An architecture, named as by Debian and OCI.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -213,14 +213,31 @@ pub(super) fn build(staging: &Staging, choice: &Choice) -> anyhow::Result<Progra
     publish("conclave")?;
     publish("conclave.debug")?;
 
+    write_completions(architecture, &folder)?;
+    fs::write(folder.join(licences::FILE), licences::text(staging.root, toolchain)?)?;
+    publish(licences::FILE)?;
+    Ok(Program { architecture, folder })
+}
+
+/// A server that is built already, for a package that is only tried. It gets neither symbols nor licences.
+pub(super) fn given(staging: &Staging, server: &Path) -> anyhow::Result<Program> {
+    let architecture = Architecture::NATIVE;
+    let folder = staging.folder("given")?;
+    must_succeed(Command::new("objcopy").arg("--strip-all").arg(server).arg(folder.join("conclave")))?;
+    write_completions(architecture, &folder)?;
+    for file in ["conclave.debug", licences::FILE] {
+        fs::write(folder.join(file), "")?;
+    }
+    Ok(Program { architecture, folder })
+}
+
+fn write_completions(architecture: Architecture, folder: &Path) -> anyhow::Result<()> {
     fs::create_dir(folder.join("completions"))?;
     for (shell, file) in COMPLETIONS {
         let script = output(architecture.start(&folder.join("conclave")).args(["completions", shell]))?;
         fs::write(folder.join("completions").join(file), script)?;
     }
-    fs::write(folder.join(licences::FILE), licences::text(staging.root, toolchain)?)?;
-    publish(licences::FILE)?;
-    Ok(Program { architecture, folder })
+    Ok(())
 }
 
 /// Checks the program headers, as `readelf --wide` prints them.

@@ -65,6 +65,23 @@ pub(crate) const SHELLCHECK: Packages = programs("shellcheck", &["shellcheck=0.9
 
 pub(crate) const PROMETHEUS: Packages = files("prometheus", &["prometheus=2.42.*"]);
 
+pub(crate) const DNSMASQ: Packages = programs("dnsmasq", &["dnsmasq-base=2.90-*"], &["usr/sbin/dnsmasq"]);
+
+/// The machines of `cargo xtask operations` get these files. Further dependencies could bring systemd's own units.
+pub(crate) const MACHINE: Packages = files(
+    "machine",
+    &[
+        "libnss-myhostname",
+        "needrestart=3.6-*",
+        "libintl-perl",
+        "libmodule-find-perl",
+        "libmodule-scandeps-perl",
+        "libproc-processtable-perl",
+        "libsort-naturally-perl",
+        "libterm-readkey-perl",
+    ],
+);
+
 pub(crate) const CONTAINERD: Packages = files("containerd", &["containerd=1.6.*"]);
 
 pub(crate) const CLICKHOUSE: Packages = programs(

@@ -15,6 +15,9 @@ const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mv
 /// The programs that `cargo xtask package release` and `package try` need.
 const PACKAGING: &[&str] = &["dh", "help2man", "java", "micromamba", "umoci", "skopeo", "systemd-analyze"];
 
+/// The programs that `cargo xtask operations` needs.
+const OPERATIONS: &[&str] = &["apt-get", "dh", "help2man", "javac", "micromamba", "mvn", "systemctl"];
+
 /// Tests with real clients.
 const fn clients(tier: Tier, name: &'static str, prefixes: &'static [&'static str]) -> Suite {
     Suite::new(tier, name, Tests(prefixes)).builds(&[Full])
@@ -77,6 +80,7 @@ pub(crate) static SUITES: &[Suite] = &[
         &["crates/testing/e2e/tests/cluster/secure_cluster/", "crates/testing/e2e/tests/cluster/many_clusters/slow/"],
     )
     .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
+    .programs(&["systemctl"])
     .with_root(),
     clients(Ci, "tutorials-short", &[TUTORIAL_TESTS]).tools(&[Etcd, Redis, TutorialClients, Utilities]),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
@@ -317,6 +321,7 @@ pub(crate) static SUITES: &[Suite] = &[
     packaged("release-kubernetes", "kubernetes --without-chart").alone(),
     packaged("release-systems", "systems coredns tree_cache celery").alone(),
     packaged("release-fault-guards", "faults --guards").with_root().alone(),
+    packaged("release-operations", "operations --guards").programs(OPERATIONS).with_root().alone(),
     packaged("release-soak", "soak --minutes 10").with_root().alone(),
     // The long runs.
     long_run("sim", "sim --seeds 1000 --jobs 2").programs(&[]),
@@ -350,6 +355,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("faults-sentinel", "faults sentinel").with_root(),
     long_run("faults-redis", "faults redis").with_root(),
     long_run("faults-postgresql", "faults postgresql").with_root(),
+    long_run("operations", "operations").programs(OPERATIONS).with_root(),
     long_run("soak", "soak").with_root(),
     long_run("soak-state", "soak state").programs(&[]),
     long_run("storm-etcd", "storm etcd"),

@@ -48,6 +48,9 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("faults", || faults::main().report()),
     ("h2spec", || h2spec::main().report()),
     ("kubernetes", || kubernetes::main().report()),
+    // Only `operations` starts it.
+    ("operations sidecar", || faults::operations::sidecar::main().report()),
+    ("operations", || faults::operations::main().report()),
     ("oracle etcd", || oracle::etcd::main().report()),
     ("oracle eureka", || oracle::eureka::main().report()),
     #[cfg(feature = "kafka-oracle")]

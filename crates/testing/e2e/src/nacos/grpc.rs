@@ -56,6 +56,8 @@ pub struct Received {
 
 /// One transport. It closes when it is dropped.
 pub struct Connection {
+    /// The access token for all further requests.
+    pub token: Option<String>,
     sender: SendRequest<Bytes>,
     address: String,
     pushes: Option<UnboundedReceiver<Received>>,
@@ -74,7 +76,7 @@ impl Connection {
         let (sender, transport) = h2::client::handshake(socket).await?;
         let mut tasks = JoinSet::new();
         tasks.spawn(async move { transport.await.context("the transport broke") });
-        Ok(Connection { sender, address, pushes: None, tasks })
+        Ok(Connection { token: None, sender, address, pushes: None, tasks })
     }
 
     /// Opens a transport, and sets it up for the module `config` or `naming`.
@@ -103,7 +105,7 @@ impl Connection {
     /// Fails if the transport is closed.
     pub async fn set_up(&mut self, request: &Value) -> anyhow::Result<()> {
         let (response, mut stream) = self.stream("/BiRequestStream/requestBiStream").await?;
-        stream.send_data(encode("ConnectionSetupRequest", request)?, false)?;
+        stream.send_data(encode("ConnectionSetupRequest", request, None)?, false)?;
         let (sender, pushes) = unbounded_channel();
         self.pushes = Some(pushes);
         self.tasks.spawn(acknowledge(response, stream, sender));
@@ -116,7 +118,7 @@ impl Connection {
     /// Fails if there is none within [`WAIT_TIMEOUT`].
     pub async fn request(&mut self, kind: &str, request: &Value) -> anyhow::Result<Received> {
         let (response, mut stream) = self.stream("/Request/request").await?;
-        stream.send_data(encode(kind, request)?, true)?;
+        stream.send_data(encode(kind, request, self.token.as_deref())?, true)?;
         let read = async {
             let mut body = response.await?.into_body();
             let mut buffer = BytesMut::new();
@@ -192,7 +194,7 @@ async fn acknowledge(
     while let Some(push) = decode(&mut body, &mut buffer).await? {
         if let Some(id) = push.body.get("requestId") {
             let acknowledgement = json!({"resultCode": 200, "errorCode": 0, "success": true, "requestId": id});
-            stream.send_data(encode(&push.kind.replace("Request", "Response"), &acknowledgement)?, false)?;
+            stream.send_data(encode(&push.kind.replace("Request", "Response"), &acknowledgement, None)?, false)?;
         }
         if pushes.send(push).is_err() {
             break;
@@ -201,8 +203,9 @@ async fn acknowledge(
     Ok(())
 }
 
-fn encode(kind: &str, body: &Value) -> anyhow::Result<Bytes> {
-    let metadata = Metadata { kind: kind.to_owned(), headers: BTreeMap::new(), client_ip: "127.0.0.1".to_owned() };
+fn encode(kind: &str, body: &Value, token: Option<&str>) -> anyhow::Result<Bytes> {
+    let headers = token.map(|token| ("accessToken".to_owned(), token.to_owned())).into_iter().collect();
+    let metadata = Metadata { kind: kind.to_owned(), headers, client_ip: "127.0.0.1".to_owned() };
     let payload = Payload { metadata: Some(metadata), body: Some(Any { value: serde_json::to_vec(body)? }) };
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + payload.encoded_len());
     bytes.put_u8(0);

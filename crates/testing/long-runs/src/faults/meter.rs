@@ -11,6 +11,7 @@ struct Record {
     name: String,
     served_at: Instant,
     longest_gap: Duration,
+    failures: u64,
 }
 
 /// One thing that a client needs, such as acknowledged writes. The client tries it at least once a second.
@@ -27,13 +28,28 @@ impl Service {
         record.longest_gap = record.longest_gap.max(record.served_at.elapsed());
         record.served_at = Instant::now();
     }
+
+    /// A request of the client has ended with an error or a timeout.
+    pub(crate) fn failed(&self) {
+        locked(&self.meter.0)[self.index].failures += 1;
+    }
+
+    /// Either of the two.
+    pub(crate) fn note(&self, is_served: bool) {
+        if is_served { self.served() } else { self.failed() }
+    }
 }
 
 impl Meter {
     /// Adds a service. The clients count as harmed while any service is missing.
     pub(crate) fn service(&self, name: &str) -> Service {
         let mut records = locked(&self.0);
-        records.push(Record { name: name.to_owned(), served_at: Instant::now(), longest_gap: Duration::ZERO });
+        records.push(Record {
+            name: name.to_owned(),
+            served_at: Instant::now(),
+            longest_gap: Duration::ZERO,
+            failures: 0,
+        });
         Service { meter: self.clone(), index: records.len() - 1 }
     }
 
@@ -45,6 +61,11 @@ impl Meter {
     /// The services that no client has got for this time.
     pub(crate) fn missing_for(&self, time: Duration) -> Vec<String> {
         Instant::now().checked_sub(time).map(|moment| self.missing_since(moment)).unwrap_or_default()
+    }
+
+    /// The failed requests since the last call.
+    pub(super) fn take_failures(&self) -> u64 {
+        locked(&self.0).iter_mut().map(|record| std::mem::take(&mut record.failures)).sum()
     }
 
     /// The longest time without any one service since the last call.

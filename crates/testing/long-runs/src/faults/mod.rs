@@ -8,11 +8,13 @@
 //! | [`members`], [`meter`], [`trial`] | Conclave, the time without service, and the course of a scenario |
 //! | [`results`] | verdicts and the table |
 //! | [`soak`] | all protocols on one cluster, under random faults |
+//! | [`operations`] | the same clients on the package under systemd, through an operator's year |
 
 mod lab;
 mod members;
 mod meter;
 pub(crate) mod network;
+pub(crate) mod operations;
 mod results;
 mod scenario;
 pub(crate) mod soak;

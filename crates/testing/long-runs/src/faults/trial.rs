@@ -48,7 +48,7 @@ impl Trial {
         let mut trial = Trial { lab, side, leader, workloads };
         trial.served(3 * WAIT_TIMEOUT)?;
         trial.settled(0)?;
-        trial.audit()?;
+        audit(&mut trial.workloads)?;
         Ok(trial)
     }
 
@@ -68,15 +68,6 @@ impl Trial {
             let mut members = MEMBERS.to_vec();
             members.sort_by_key(|host| *host != leader);
             anyhow::Ok(Roles { members, engines: engines.swap_remove(workload), leader: self.leader })
-        })
-    }
-
-    /// All audits run at the same time, or the writes of the later ones would pile up.
-    fn audit(&mut self) -> anyhow::Result<Vec<Losses>> {
-        let audit = |workload: &mut Box<dyn Workload>| Wait::new("an audit").interval(POLL).until(|| workload.audit());
-        std::thread::scope(|scope| {
-            let audits: Vec<_> = self.workloads.iter_mut().map(|it| scope.spawn(move || audit(it))).collect();
-            audits.into_iter().map(|audit| audit.join().ok().context("an audit has panicked")?).collect()
         })
     }
 
@@ -110,7 +101,7 @@ impl Trial {
         let settled = if scenario.destroys_data { Ok(()) } else { self.settled(workload).map(drop) };
         let served = self.served(WAIT_TIMEOUT / 2);
         outcome.gap_seconds = self.lab.meter.take_longest_gap().as_secs_f64();
-        let losses = if served.is_ok() { self.audit()? } else { Vec::new() };
+        let losses = if served.is_ok() { audit(&mut self.workloads)? } else { Vec::new() };
         outcome.losses = losses.iter().copied().sum();
         outcome.not_recovered = served.and(settled).err().map(|error| format!("{error:#}"));
         if self.side == Side::Conclave {
@@ -118,6 +109,15 @@ impl Trial {
         }
         Ok((outcome, losses))
     }
+}
+
+/// All audits run at the same time, or the writes of the later ones would pile up.
+pub(super) fn audit(workloads: &mut [Box<dyn Workload>]) -> anyhow::Result<Vec<Losses>> {
+    let audit = |workload: &mut Box<dyn Workload>| Wait::new("an audit").interval(POLL).until(|| workload.audit());
+    std::thread::scope(|scope| {
+        let audits: Vec<_> = workloads.iter_mut().map(|it| scope.spawn(move || audit(it))).collect();
+        audits.into_iter().map(|audit| audit.join().ok().context("an audit has panicked")?).collect()
+    })
 }
 
 /// Asks `conclave status` whenever clients have been harmed for [`HARM`], and at the end of the fault. Returns the kinds of problems,

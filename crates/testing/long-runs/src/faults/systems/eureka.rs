@@ -74,9 +74,7 @@ fn workload(lab: &Lab) -> Box<dyn Workload> {
         let mut http = Http::new(&MEMBERS, PORT);
         for number in 1.. {
             let began = Instant::now();
-            if is_new_instance_seen(&mut http, number) {
-                service.served();
-            }
+            service.note(is_new_instance_seen(&mut http, number));
             sleep(PACE.saturating_sub(began.elapsed()));
         }
     });

@@ -1,6 +1,6 @@
 //! The checked clients of a service registry. All providers live, and an operator has taken the first out of service.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
@@ -19,11 +19,19 @@ pub(super) const WITHDRAWN: u16 = 1;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) const PACE: Duration = Duration::from_secs(1);
 
+/// The header `Authorization` for each port that demands a login.
+pub(in crate::faults) static LOGINS: Mutex<BTreeMap<u16, String>> = Mutex::new(BTreeMap::new());
+
+pub(super) fn authorization(port: u16) -> Option<String> {
+    locked(&LOGINS).get(&port).cloned()
+}
+
 /// A client of HTTP. It stays with a server until that fails, and repeats the request at the next ones.
 #[derive(Clone)]
 pub(super) struct Http {
     agent: Agent,
     servers: Vec<String>,
+    port: u16,
 }
 
 impl Http {
@@ -31,6 +39,7 @@ impl Http {
         Http {
             agent: conclave_e2e::admin::agent(TIMEOUT),
             servers: hosts.iter().map(|host| host.address(port)).collect(),
+            port,
         }
     }
 
@@ -52,7 +61,10 @@ impl Http {
     fn send(&self, method: &str, path: &str, body: &str) -> anyhow::Result<Option<String>> {
         let kind = if body.starts_with('{') { "application/json" } else { "application/x-www-form-urlencoded" };
         let request = Request::builder().method(method).uri(format!("http://{}{path}", self.servers[0]));
-        let request = request.header("Accept", "application/json");
+        let mut request = request.header("Accept", "application/json");
+        if let Some(login) = authorization(self.port) {
+            request = request.header("Authorization", login);
+        }
         let mut response = match method {
             "POST" => self.agent.run(request.header("Content-Type", kind).body(body)?),
             "PUT" => self.agent.run(request.body(body)?),
@@ -119,9 +131,7 @@ impl Fleet {
                     // Real clients also return to their preferred server from time to time.
                     let mut http = Http::new(&members_from(index), registry.port);
                     for _ in 0..30 {
-                        if fleet.consume(&mut http).is_ok_and(|offered| !offered.is_empty()) {
-                            service.served();
-                        }
+                        service.note(fleet.consume(&mut http).is_ok_and(|offered| !offered.is_empty()));
                         sleep(PACE);
                     }
                 }

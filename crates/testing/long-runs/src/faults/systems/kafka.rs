@@ -128,9 +128,7 @@ fn change_metadata(broker: Host, service: &Service) {
         let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
         let client = ControllerClient::open(&broker.address(BROKER_PORT), REQUEST_TIMEOUT);
         let answer = client.and_then(|mut client| client.ask(&request, 1));
-        if answer.is_ok_and(|answer| answer.entries.first().is_some_and(|entry| entry.error_code == 0)) {
-            service.served();
-        }
+        service.note(answer.is_ok_and(|answer| answer.entries.first().is_some_and(|entry| entry.error_code == 0)));
         sleep(3 * CHANGE_INTERVAL);
     }
 }

@@ -12,6 +12,7 @@ mod sentinel;
 mod store;
 mod zookeeper;
 
+pub(super) use self::fleet::LOGINS;
 use super::system::System;
 
 pub(super) const ALL: &[&System] = &[

@@ -8,7 +8,7 @@ use std::time::Duration;
 use conclave_e2e::nacos::grpc::Connection;
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, Http, PACE, Provider, Registry, TIMEOUT, WITHDRAWN, members_from};
+use super::fleet::{Fleet, Http, PACE, Provider, Registry, TIMEOUT, WITHDRAWN, authorization, members_from};
 use super::store::within;
 use crate::faults::lab::Lab;
 use crate::faults::meter::locked;
@@ -69,7 +69,9 @@ fn by_connection(port: u16) -> Provider {
         is_registered = is_registered && may_stay(&mut connections[0]);
         if !is_registered {
             members.rotate_left(1);
-            connections.push_front(within(TIMEOUT, Connection::ready(&members[0].address(PORT), "naming"))??);
+            let mut connection = within(TIMEOUT, Connection::ready(&members[0].address(PORT), "naming"))??;
+            connection.token = authorization(PORT).map(|header| header.replace("Bearer ", ""));
+            connections.push_front(connection);
             connections.truncate(CONNECTIONS_MAX);
             within(TIMEOUT, connections[0].register("stock", port.into()))??;
             connections.truncate(1);
@@ -120,9 +122,7 @@ fn workload(lab: &Lab) -> Box<dyn Workload> {
                     http.found("POST", &format!("{CONFIGURATION}{name}"), &format!("content={}", content_of(&name)));
                 let is_acknowledged = answer.is_ok_and(|answer| answer == "true");
                 locked(&writes).insert(name, is_acknowledged);
-                if is_acknowledged {
-                    service.served();
-                }
+                service.note(is_acknowledged);
                 sleep(PACE);
                 drop(locked(&auditing));
             }

@@ -82,7 +82,8 @@ fn run_until_audit(store: &mut impl Store, is_writer: bool, pace: Duration, reco
     let mut held = None;
     let mut has_returned = false;
     for round in (0_u64..).take_while(|_| locked(record).audits == audits) {
-        let is_served = if is_writer { write(store, record) } else { store.follow().unwrap_or(false) };
+        let progress = if is_writer { write(store, record) } else { store.follow() };
+        let is_served = progress.inspect_err(|_| service.failed()).unwrap_or(false);
         if is_served {
             service.served();
         }
@@ -112,14 +113,15 @@ fn value_of(key: &str) -> String {
     key.repeat(200)
 }
 
-fn write(store: &mut impl Store, record: &Mutex<Record>) -> bool {
+/// Whether the client has written. It pauses during an audit.
+fn write(store: &mut impl Store, record: &Mutex<Record>) -> anyhow::Result<bool> {
     if locked(record).is_auditing {
-        return false;
+        return Ok(false);
     }
     let key = new_key(record);
-    let is_acknowledged = store.put(&key, &value_of(&key)).is_ok();
-    locked(record).writes.insert(key, is_acknowledged);
-    is_acknowledged
+    let answer = store.put(&key, &value_of(&key));
+    locked(record).writes.insert(key, answer.is_ok());
+    answer.map(|()| true)
 }
 
 fn hold_lock(store: &mut impl Store, held: &mut Option<String>, record: &Mutex<Record>) -> anyhow::Result<()> {

@@ -152,6 +152,7 @@ impl Producers {
             let label = format!("message-{place}-{number}");
             let sent = Instant::now();
             let Ok(queue_offset) = send(&broker, &mut connection, &label) else {
+                service.failed();
                 unrouted = 0;
                 continue;
             };

@@ -80,10 +80,8 @@ impl Clients {
             let reply = client.call(&["SET", &key, &value_of(&key)]);
             let is_acknowledged = matches!(reply, Ok(Reply::Status(_)));
             locked(&self.0).writes.insert(key, is_acknowledged);
+            service.note(is_acknowledged);
             reply?;
-            if is_acknowledged {
-                service.served();
-            }
             sleep(PACE);
         }
     }
