@@ -53,9 +53,9 @@ pub(super) fn machine_stays_off(step: &mut Step) -> anyhow::Result<()> {
     step.site.boot(step.node)
 }
 
-/// The DNS server has lost its power too, and boots last.
+/// The DNS server has lost its power too, and gets its zone last.
 pub(super) fn dns_late(step: &mut Step) -> anyhow::Result<()> {
-    step.site.stop_dns()?;
+    step.site.break_dns()?;
     power_cut(step)?;
     sleep(LATE);
     step.site.start_dns()

@@ -163,7 +163,7 @@ fn live_through(
     let is_late = |name: &str| adds_protocol && name == tasks::LATE_PROTOCOL;
     let first: Vec<&str> = systems::ALL.iter().map(|system| system.name).filter(|name| !is_late(name)).collect();
     note("first-cluster", 1, first_cluster(site, &first.join(","))?)?;
-    prometheus::start(&site.machines, &installed("CONCLAVE_RULES")?)?;
+    prometheus::start(&site.machines, &installed("CONCLAVE_RULES")?, adds_protocol.then_some(tasks::LATE_PROTOCOL))?;
 
     let wanted = systems::ALL.iter().copied();
     let wanted =
@@ -247,7 +247,6 @@ fn await_end_of_alerts() -> anyhow::Result<()> {
 
 /// The steps of a person who knows the traps, so that the run can go on to find further ones.
 fn step_in(site: &Site) -> anyhow::Result<()> {
-    site.stop_dns()?;
     site.start_dns()?;
     for node in NODES {
         site.run(&format!("[ -e /run/machines/node{node}/booted ] || machine on node{node}"))?;

@@ -16,27 +16,43 @@ use super::manual;
 use super::site::{METRICS_PORT, WORKSTATION};
 
 const PORT: u16 = 9090;
+const FOLDER: &str = ".prometheus";
 const INTERVAL: &str = "2s";
 
 /// These rules measure the machine that all members share. They keep their real durations, or a busy minute would decide the run.
 const OF_THE_MACHINE: [&str; 2] = ["ConclaveLateHeartbeats", "ConclaveSlowDisk"];
 
-/// Starts the server with the rules in this file.
-pub(super) fn start(machines: &Machines, rules: &Path) -> anyhow::Result<()> {
-    let page = manual::page("monitoring")?;
-    let job = page.split("```yaml\n").find(|block| block.starts_with("scrape_configs:"));
-    let job = job.and_then(|block| block.split("```").next()).context("monitoring.md has no scrape job")?;
-    let job = job.replace(":2379", &format!(":{METRICS_PORT}"));
-
-    let folder = machines.home().join(".prometheus");
+/// Starts the server with the rules in this file, for members that serve all protocols but the `unserved` one.
+pub(super) fn start(machines: &Machines, rules: &Path, unserved: Option<&str>) -> anyhow::Result<()> {
+    let folder = machines.home().join(FOLDER);
     fs::create_dir(&folder)?;
-    let global = format!("global: {{ scrape_interval: {INTERVAL}, scrape_timeout: {INTERVAL} }}");
-    fs::write(folder.join("prometheus.yml"), format!("{global}\nrule_files: [rules.yaml]\n{job}"))?;
     fs::write(folder.join("rules.yaml"), quickened(&fs::read_to_string(rules)?))?;
+    write_job(machines, unserved)?;
 
     let server = tool("debian/prometheus/usr/bin/prometheus");
     let options = "--config.file prometheus.yml --storage.tsdb.path data";
-    machines.succeeds(&format!("cd .prometheus; setsid --fork '{}' {options} > log 2>&1", server.display())).map(drop)
+    machines.succeeds(&format!("cd {FOLDER}; setsid --fork '{}' {options} > log 2>&1", server.display())).map(drop)
+}
+
+/// Adds the targets of the protocol that was not served.
+pub(super) fn scrape_all(machines: &Machines) -> anyhow::Result<()> {
+    write_job(machines, None)?;
+    machines.succeeds("pkill -HUP prometheus").map(drop)
+}
+
+fn write_job(machines: &Machines, unserved: Option<&str>) -> anyhow::Result<()> {
+    const TARGETS: &str = "      - targets:";
+    let page = manual::page("monitoring")?;
+    let job = page.split("```yaml\n").find(|block| block.starts_with("scrape_configs:"));
+    let job = job.and_then(|block| block.split("```").next()).context("monitoring.md has no scrape job")?;
+
+    let is_served = |targets: &&str| unserved.is_none_or(|name| !targets.contains(&format!("/metrics/{name}")));
+    let job = job.split(TARGETS).filter(is_served).collect::<Vec<_>>().join(TARGETS);
+    let job = job.replace(":2379", &format!(":{METRICS_PORT}"));
+
+    let global = format!("global: {{ scrape_interval: {INTERVAL}, scrape_timeout: {INTERVAL} }}");
+    let file = machines.home().join(FOLDER).join("prometheus.yml");
+    Ok(fs::write(file, format!("{global}\nrule_files: [rules.yaml]\n{job}"))?)
 }
 
 fn quickened(rules: &str) -> String {

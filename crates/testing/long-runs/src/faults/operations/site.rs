@@ -151,12 +151,18 @@ impl Site {
 
     /// The server answers from the workstation's `/etc/hosts`, and asks nobody else.
     pub(super) fn start_dns(&self) -> anyhow::Result<()> {
-        self.run("pgrep dnsmasq || dnsmasq --conf-file=/dev/null --no-resolv --local=// --user=root --pid-file=")
-            .map(drop)
+        self.restart_dnsmasq("--local=//")
     }
 
-    pub(super) fn stop_dns(&self) -> anyhow::Result<()> {
-        self.run("pkill -KILL dnsmasq || true; while pgrep dnsmasq; do sleep 0.05; done").map(drop)
+    /// The server refuses each query at once. With a closed port, some would time out, because the kernel limits its rate of errors.
+    pub(super) fn break_dns(&self) -> anyhow::Result<()> {
+        self.restart_dnsmasq("--no-hosts")
+    }
+
+    fn restart_dnsmasq(&self, option: &str) -> anyhow::Result<()> {
+        let stop = "pkill -KILL dnsmasq || true; while pgrep dnsmasq; do sleep 0.05; done";
+        self.run(&format!("{stop}; dnsmasq --conf-file=/dev/null --no-resolv --user=root --pid-file= {option}"))
+            .map(drop)
     }
 
     /// Stops the units, and switches the machine off.

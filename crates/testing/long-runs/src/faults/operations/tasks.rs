@@ -2,9 +2,9 @@
 
 use anyhow::ensure;
 
-use super::Step;
 use super::manual::{recipe, steps};
 use super::site::{FILE, METRICS_PORT, NODES, SHARE, SPARE, Site};
+use super::{Step, prometheus};
 
 /// The protocol that a cluster gets later, if the run has that operation.
 pub(super) const LATE_PROTOCOL: &str = "redis";
@@ -34,7 +34,8 @@ pub(super) fn configure(site: &Site) -> anyhow::Result<()> {
 }
 
 pub(super) fn add_protocol(step: &mut Step) -> anyhow::Result<()> {
-    step.site.run(&recipe("add-protocol", "Add a protocol")?.replace("zookeeper", LATE_PROTOCOL)).map(drop)
+    step.site.run(&recipe("add-protocol", "Add a protocol")?.replace("zookeeper", LATE_PROTOCOL))?;
+    prometheus::scrape_all(&step.site.machines)
 }
 
 /// Two ports close on one member, which then leads. Afterwards they open again.
@@ -104,6 +105,7 @@ pub(super) fn forget_certificates(step: &mut Step) -> anyhow::Result<()> {
         printf '%s\n' '[ca]' default_ca=own '[own]' database=.ca/index serial=.ca/serial new_certs_dir=.ca default_md=sha256 \
             copy_extensions=copy policy=any '[any]' commonName=supplied > .ca/settings
         for n in 1 2 3; do
+            cp m$n/member.pem .ca/m$n.pem
             openssl x509 -in m$n/member.pem -x509toreq -key m$n/member.key -copy_extensions copy -out .ca/request
             openssl ca -config .ca/settings -batch -notext -cert authorities/members-ca.pem -keyfile authorities/members-ca.key \
                 -startdate $(date -u -d '-825 days' +%Y%m%d%H%M%SZ) -enddate $(date -u -d '100 seconds' +%Y%m%d%H%M%SZ) \
@@ -112,7 +114,11 @@ pub(super) fn forget_certificates(step: &mut Step) -> anyhow::Result<()> {
         done"#,
     )?;
     step.await_alert(&["certificates_expiring"], &[])?;
-    renew_certificates(step)
+
+    // Without a renewal, the old certificates let the run go on.
+    let put_back =
+        "for n in 1 2 3; do tee m$n/member.pem < .ca/m$n.pem | ssh node$n 'cat > /etc/conclave/member.pem'; done";
+    renew_certificates(step).or_else(|error| step.site.run(put_back).and(Err(error)))
 }
 
 /// The members need a second to read each step's files.

@@ -35,7 +35,6 @@ pub(super) const ALL: &[Operation] = &[
     operation("rotate-password", tasks::rotate_password),
     operation("forget-account", tasks::forget_account),
     operation("add-and-remove-member", tasks::add_and_remove_member),
-    operation("replace-machine", tasks::replace_machine),
     operation("save-backup", tasks::save_backup),
     operation("restore-drill", tasks::restore_drill),
     operation("etcd-maintenance", tasks::etcd_maintenance),
@@ -57,4 +56,6 @@ pub(super) const ALL: &[Operation] = &[
     operation("pause", faults::pause),
     operation("clock-steps", faults::clock_steps),
     operation("quota-fills", faults::quota_fills),
+    // It stands last, because the run cannot go on if it fails.
+    operation("replace-machine", tasks::replace_machine),
 ];
