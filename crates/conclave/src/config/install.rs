@@ -108,7 +108,7 @@ async fn install(changes: &[Change], config: &Path, stage: &Path) -> anyhow::Res
         let like = fs::metadata(path).or_else(|_| fs::metadata(config))?;
         let mut file = File::create_new(staged(path))?;
         fchown(&file, Some(like.uid()), Some(like.gid()))?;
-        // Only the group of the member may read a new secret, whoever may read its configuration.
+        // Only the group of the member may read a new secret, even if all users may read its configuration.
         let mode = if path.exists() { like.mode() } else { 0o640 };
         file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(mode))?;
         file.write_all(content)?;
