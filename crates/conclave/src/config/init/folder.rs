@@ -140,7 +140,7 @@ fn finish(root: &Path) -> io::Result<()> {
     for path in written {
         let target = target(WRITE, &path);
         create_folder(target.parent().unwrap_or(root))?;
-        fs::rename(path, target)?;
+        move_file(&path, &target)?;
     }
 
     for path in files_below(&unfinished.join(REMOVE))? {
@@ -152,6 +152,20 @@ fn finish(root: &Path) -> io::Result<()> {
         fs::remove_dir(target.parent().unwrap_or(root)).ok();
     }
     [unfinished, root.join(PLANNED)].iter().filter(|folder| folder.exists()).try_for_each(fs::remove_dir_all)
+}
+
+/// Replaces `target` at once, even if its folder is on another file system, such as a volume for the CA's key.
+fn move_file(path: &Path, target: &Path) -> io::Result<()> {
+    match fs::rename(path, target) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            let beside = target.with_added_extension("unfinished");
+            fs::copy(path, &beside)?;
+            File::open(&beside)?.sync_all()?;
+            fs::rename(beside, target)?;
+            fs::remove_file(path)
+        }
+        moved => moved,
+    }
 }
 
 fn create_folder(path: &Path) -> io::Result<()> {
@@ -173,6 +187,19 @@ fn files_below(path: &Path) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_subfolder_may_be_on_another_file_system() {
+        let root = tempfile::tempdir().unwrap();
+        let volume = tempfile::tempdir_in("/dev/shm").unwrap();
+        std::os::unix::fs::symlink(volume.path(), root.path().join("ca")).unwrap();
+
+        let mut folder = Folder::open(root.path()).unwrap();
+        folder.set("ca/key", "new".to_owned());
+        folder.save().unwrap();
+        assert_eq!(files_below(volume.path()).unwrap(), [volume.path().join("key")]);
+        assert_eq!(fs::read_to_string(volume.path().join("key")).unwrap(), "new");
+    }
 
     /// A run that has planned to replace a pair and to remove a script.
     fn interrupted() -> tempfile::TempDir {
