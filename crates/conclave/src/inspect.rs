@@ -18,7 +18,7 @@ pub(crate) struct Arguments {
 
 #[derive(clap::Subcommand)]
 enum Task {
-    /// Print all log records with their changes
+    /// Print all log records with their changes. `--json` adds the values
     Dump {
         #[command(flatten)]
         target: Target,

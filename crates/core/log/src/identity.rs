@@ -99,7 +99,7 @@ pub enum IdentityError {
     /// The identity file is corrupt.
     #[error(
         "corrupt `{FILE}` file: {reason}. Nothing was changed. Restore the file from a copy, or remove the member and add it \
-         again with an empty data folder. Restore a single member from a backup"
+         again with an empty data folder. For a single member, `conclave member recover-majority` keeps all writes"
     )]
     Damaged {
         /// A description of the damage.

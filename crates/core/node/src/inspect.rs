@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use log::aside::segment_files;
+use log::identity::read_identity;
 use log::inspect::{EndKind, Finding, Problem, inspect};
 use log::{Folder, Place, Record, RecordKind};
 use raft::{Body, Entry, Write};
@@ -75,6 +76,9 @@ pub struct ChangeLine {
     pub rows: Option<u64>,
     /// Bytes of the value, or of the whole delta for "damage".
     pub value_bytes: usize,
+    /// The value of a put, as its protocol stores it. In JSON it is escaped like the key.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "serialize_value")]
+    pub value: Option<Vec<u8>>,
 }
 
 /// The totals of a log.
@@ -137,11 +141,12 @@ pub fn inspect_log(
             _ => {}
         }
     }
+    let identity_refusal = read_identity(&mut folder).err().map(|error| error.to_string());
     Ok(LogSummary {
         segments: summary.segments,
         records: summary.records,
         bytes: summary.bytes,
-        refusal: summary.refusal.map(|refusal| refusal.to_string()),
+        refusal: identity_refusal.or(summary.refusal.map(|refusal| refusal.to_string())),
         not_understood,
     })
 }
@@ -251,6 +256,7 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
         key: reason,
         rows: None,
         value_bytes: bytes.len(),
+        value: None,
     };
     let delta = match Delta::decode(bytes) {
         Ok(delta) => delta,
@@ -261,24 +267,29 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
         let known = tables.iter().find(|spec| spec.id == table);
         known.map_or_else(|| table.to_string(), |spec| spec.name.to_owned())
     };
-    let change = |what, table, key, value_bytes| ChangeLine { revision, what, table, key, rows: None, value_bytes };
+    let change = |what, table, key| ChangeLine { revision, what, table, key, rows: None, value_bytes: 0, value: None };
+    let put = |what, table, key, value: &[u8]| ChangeLine {
+        value_bytes: value.len(),
+        value: Some(value.to_vec()),
+        ..change(what, name(table), escape(key))
+    };
     let edits = delta.edits().map(|edit| match edit {
-        Ok(Edit::Put { table, key, value, .. }) => change("put", name(table), escape(key), value.len()),
-        Ok(Edit::Delete { table, key }) => change("delete", name(table), escape(key), 0),
+        Ok(Edit::Put { table, key, value, .. }) => put("put", table, key, value),
+        Ok(Edit::Delete { table, key }) => change("delete", name(table), escape(key)),
         Ok(Edit::DeleteMany { table, first, rows }) => {
-            ChangeLine { rows: Some(rows), ..change("delete", name(table), escape(first), 0) }
+            ChangeLine { rows: Some(rows), ..change("delete", name(table), escape(first)) }
         }
         Ok(Edit::DeleteAttached { lease, rows }) => {
-            ChangeLine { rows: Some(rows), ..change("delete of lease", String::new(), lease.0.to_string(), 0) }
+            ChangeLine { rows: Some(rows), ..change("delete of lease", String::new(), lease.0.to_string()) }
         }
-        Ok(Edit::Grant { lease, .. }) => change("grant", String::new(), lease.0.to_string(), 0),
-        Ok(Edit::Checkpoint { lease, .. }) => change("checkpoint", String::new(), lease.0.to_string(), 0),
-        Ok(Edit::Revoke { lease }) => change("revoke", String::new(), lease.0.to_string(), 0),
-        Ok(Edit::Compact { revision: to }) => change("compact", String::new(), to.to_string(), 0),
-        Ok(Edit::CompactTables { table, revision: to }) => change("compact", name(table), to.to_string(), 0),
-        Ok(Edit::Import { table, key, value, .. }) => change("place", name(table), escape(key), value.len()),
-        Ok(Edit::Withdraw { table, key }) => change("withdraw", name(table), escape(key), 0),
-        Ok(Edit::Advance { revision: to }) => change("advance", String::new(), to.to_string(), 0),
+        Ok(Edit::Grant { lease, .. }) => change("grant", String::new(), lease.0.to_string()),
+        Ok(Edit::Checkpoint { lease, .. }) => change("checkpoint", String::new(), lease.0.to_string()),
+        Ok(Edit::Revoke { lease }) => change("revoke", String::new(), lease.0.to_string()),
+        Ok(Edit::Compact { revision: to }) => change("compact", String::new(), to.to_string()),
+        Ok(Edit::CompactTables { table, revision: to }) => change("compact", name(table), to.to_string()),
+        Ok(Edit::Import { table, key, value, .. }) => put("place", table, key, value),
+        Ok(Edit::Withdraw { table, key }) => change("withdraw", name(table), escape(key)),
+        Ok(Edit::Advance { revision: to }) => change("advance", String::new(), to.to_string()),
         Err(malformed) => damage(malformed.to_string()),
     });
     edits.collect()
@@ -286,4 +297,9 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
 
 fn escape(key: &[u8]) -> String {
     key.escape_ascii().to_string()
+}
+
+#[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn serialize_value<S: serde::Serializer>(value: &Option<Vec<u8>>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&value.as_deref().unwrap_or_default().escape_ascii())
 }
