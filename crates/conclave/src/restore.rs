@@ -65,6 +65,10 @@ struct Bump {
     revisions: u64,
 }
 
+/// The warning for a cluster whose first revision does not follow from the clock alone.
+const AHEAD_OF_CLOCK: &str = "This revision is ahead of the clock, so a later restore of another cluster's backup can start lower. Give that \
+                              restore --bump-revision with the highest revision that clients have seen\n";
+
 /// Protocols tell a restore by a jump of at least the lower bound.
 const BUMPS: std::ops::RangeInclusive<u64> = 1_000_000_000..=1_000_000_000_000_000_000;
 
@@ -171,6 +175,7 @@ pub(crate) fn found(
     if revision > limit && bump.revisions > backup::REVISIONS_AHEAD {
         bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
     }
+    let is_ahead = node::lead_over_clock(revision, backup.state.time_milliseconds()) > 0;
     let own = configuration.data_folder();
     let options = target.options(configuration);
     file_owner::write_as_owner(&options.data, || {
@@ -183,6 +188,7 @@ pub(crate) fn found(
     } else {
         format!("Before the start, set data = \"{}\", or move the folder to {}\n", folder.display(), own.display())
     };
+    let ahead = if is_ahead { AHEAD_OF_CLOCK } else { "" };
     let others = match target.alone {
         true if is_in_pod(configuration) => format!("It has only this member. {STEPS_IN_POD}"),
         true => "It has only this member. Start the others with empty data folders, and let them join".to_owned(),
@@ -190,7 +196,7 @@ pub(crate) fn found(
             format!("Restore the same {source} for every member of {} before you start any", configuration.ensemble)
         }
     };
-    Ok((options.data, format!("the new cluster starts at revision {revision} or above. {others}\n{advice}")))
+    Ok((options.data, format!("the new cluster starts at revision {revision} or above. {others}\n{advice}{ahead}")))
 }
 
 /// A gap or the end in times of day, with the nearest moments that can be had.

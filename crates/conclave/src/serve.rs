@@ -135,6 +135,8 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
         drop(admin);
         info!("{signal}: shutting down");
         crate::systemd::note_stop(&member.handle());
+        // Brokers and Redis servers need a leader whose front ends still run.
+        member.hand_over().await;
         shutdown.send_replace(true);
         stop(member, servers).await;
         info!("stopped");

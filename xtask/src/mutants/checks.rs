@@ -23,6 +23,9 @@ const JOIN_SEEDS: &str = "20";
 /// The number of seeds of `--neighbours`. Each seed has all kinds of load.
 const NEIGHBOUR_SEEDS: &str = "3";
 
+/// The number of seeds of `--small-disks`. Half of them have faults.
+const SMALL_DISK_SEEDS: &str = "20";
+
 /// What a check came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -115,6 +118,9 @@ impl Checks {
             Simulation::Joins => judge(command.args(["--joins", JOIN_SEEDS]), noticed_by_simulator).await,
             Simulation::Neighbours => {
                 judge(command.args(["--neighbours", NEIGHBOUR_SEEDS]), noticed_by_simulator).await
+            }
+            Simulation::SmallDisks => {
+                judge(command.args(["--small-disks", SMALL_DISK_SEEDS]), noticed_by_simulator).await
             }
             Simulation::Recovery(family) => judge(command.arg("--recovery").arg(family), noticed_by_recovery).await,
         }

@@ -31,6 +31,7 @@ pub(super) struct Mutant {
 pub(super) enum Simulation {
     Joins,
     Neighbours,
+    SmallDisks,
     /// One family of recovery cases.
     Recovery(String),
 }
@@ -90,7 +91,8 @@ impl Mutant {
                 simulation = Some(match option {
                     "--joins" => Simulation::Joins,
                     "--neighbours" => Simulation::Neighbours,
-                    _ => bail!("unknown simulation {option:?}: use --joins or --neighbours"),
+                    "--small-disks" => Simulation::SmallDisks,
+                    _ => bail!("unknown simulation {option:?}: use --joins, --neighbours or --small-disks"),
                 });
             } else if line == "Scripts: none" {
                 skips_scripts = true;

@@ -129,6 +129,7 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Interval of the leader's heartbeats. Use about the longest round trip between members.
     "timing.heartbeat": timing.heartbeat => Time(milliseconds(5), seconds(10));
     /// Minimum election timeout. Use several heartbeats, so that one late packet causes no election.
+    /// Its default falls to two thirds of a shorter `timing.election_max`, but not below 300ms.
     "timing.election_min": timing.election_min => Time(milliseconds(20), seconds(60));
     /// Maximum election timeout. Each member picks a random value between both.
     "timing.election_max": timing.election_max => Time(milliseconds(40), seconds(120));
@@ -168,7 +169,8 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Maximum size of queued messages for one peer. Beyond it the member reconnects.
     "limits.peer_queue_bytes": limits.peer_queue_bytes => Bytes(MIB, 16 * GIB);
     /// Maximum size of the old revisions of each protocol. Beyond it the older half is compacted.
-    /// Unless a file sets this key or `limits.history_revisions`, a protocol whose clients read no old revisions keeps at most 16MiB.
+    /// Unless a file sets this key or `limits.history_revisions`, a protocol whose clients read no old revisions keeps at most 16MiB,
+    /// and the others exceed both limits for the last five minutes, as far as the quota is free.
     "limits.history_bytes": limits.history_bytes => Bytes(MIB, 1024 * GIB);
     /// Maximum number of old revisions of each protocol. Beyond it the older half is compacted.
     "limits.history_revisions": limits.history_revisions => Count(100, 1_000_000_000);
@@ -184,7 +186,7 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     "limits.segment_bytes": limits.segment_bytes => Bytes(MIB, GIB);
     /// Number of log files reserved for a full disk. Deletes and compaction use them until there is space again.
     "limits.reserve_segments": limits.reserve_segments => Count(0, 64);
-    /// Log size after which the member writes a snapshot and truncates the log.
+    /// Maximum size of the log between two snapshots. Unless a file sets this key, it grows with the data and their history.
     "limits.snapshot_log_bytes": limits.snapshot_log_bytes => Bytes(MIB, 1024 * GIB);
     /// Maximum size of further log that the leader keeps on disk for a member that catches up by a snapshot.
     "limits.catch_up_log_bytes": limits.catch_up_log_bytes => Bytes(0, 1024 * GIB);

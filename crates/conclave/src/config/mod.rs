@@ -203,7 +203,7 @@ impl Configuration {
             limits: node::Limits {
                 protocol_quotas: self.protocol_quotas(),
                 served_protocols: crate::deferred_start::served(self).count(),
-                ..self.limits
+                ..self.adaptive_limits()
             },
         }
     }

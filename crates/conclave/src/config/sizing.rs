@@ -1,10 +1,12 @@
 //! Sizing of a member: the defaults that follow from `limits.memory_bytes` and the largest request, and the memory and disk that a configuration needs.
-//! Knows no protocol by name, and nothing of the machine.
+//! Knows no protocol by name, and of the machine only its memory.
 //!
-//! Members with the same keys get the same limits, whichever protocols they serve: each holds the data that its leader admits.
+//! Members with the same keys get the same limits, whichever protocols each of them serves: each holds the data that its leader admits.
 
 #[cfg(test)]
 mod tests;
+
+use std::time::Duration;
 
 use settings::kind::read_bytes;
 use settings::translation::request_limits::REQUEST_FRAME_BYTES;
@@ -20,9 +22,16 @@ const HARD_QUOTA: &str = "quota.hard_bytes";
 const SOFT_QUOTA: &str = "quota.soft_bytes";
 const HISTORY_BYTES: &str = "limits.history_bytes";
 const HISTORY_REVISIONS: &str = "limits.history_revisions";
+const SNAPSHOT_LOG_BYTES: &str = "limits.snapshot_log_bytes";
 const REQUEST_BYTES: &str = "limits.request_bytes";
 const CHANGE_BYTES: &str = "limits.change_bytes";
 const SEGMENT_BYTES: &str = "limits.segment_bytes";
+
+/// Kubernetes expects that it can resume a watch, or continue a list, for this time.
+const YOUNG_HISTORY: Duration = Duration::from_secs(300);
+
+/// The shortest `timing.election_min` that follows from `timing.election_max`.
+const DERIVED_ELECTION_MIN: Duration = Duration::from_millis(300);
 
 /// The largest log entry that a member with the default size of log files can store, with room to spare.
 const DERIVED_ENTRY_BYTES_MAX: u64 = 56 * MIB;
@@ -92,8 +101,41 @@ impl Configuration {
         if self.states(HISTORY_BYTES) || self.states(HISTORY_REVISIONS) {
             self.limits.short_history_bytes = self.limits.history_bytes;
         }
+        if self.states(HISTORY_BYTES) {
+            self.limits.total_history_bytes = self.limits.history_bytes * self.served_histories();
+        }
         self.derive_from_memory();
         self.derive_from_requests();
+        self.fit_election_timeout();
+    }
+
+    /// The limits with the rules that follow the data, where the file sets no fixed size.
+    pub(super) fn adaptive_limits(&self) -> node::Limits {
+        let is_history_fixed = self.states(HISTORY_BYTES) || self.states(HISTORY_REVISIONS);
+        node::Limits {
+            snapshots_follow_state: !self.states(SNAPSHOT_LOG_BYTES),
+            young_history: if is_history_fixed { Duration::ZERO } else { YOUNG_HISTORY },
+            machine_bytes: self.memory_bytes.is_none().then(admin::container::machine_memory).flatten(),
+            ..self.limits
+        }
+    }
+
+    /// The number of histories that clients can fill: those of the protocols that any member serves.
+    fn served_histories(&self) -> u64 {
+        let is_served = |name: &str| self.members.iter().any(|member| member.addresses.contains_key(name));
+        let served = FRONT_ENDS.iter().filter(|front_end| is_served(front_end.name));
+        let names = served.flat_map(|front_end| [Some(front_end.name), front_end.shared.map(|shared| shared.name)]);
+        let names: Vec<&str> = names.flatten().collect();
+        with_tables().filter(|data| names.contains(&data.name)).count().max(1) as u64
+    }
+
+    /// Keeps the default of `timing.election_min` below a short `timing.election_max`.
+    fn fit_election_timeout(&mut self) {
+        if !self.states("timing.election_min") {
+            let fitting = (self.timing.election_max * 2 / 3).max(DERIVED_ELECTION_MIN);
+            let fitting = Duration::from_millis(u64::try_from(fitting.as_millis()).unwrap_or(u64::MAX));
+            self.timing.election_min = self.timing.election_min.min(fitting);
+        }
     }
 
     /// Makes room for the largest request that a protocol's key allows.
@@ -204,7 +246,7 @@ impl Configuration {
 
     /// The keys for which it matters whether the file sets them, even to their usual defaults.
     pub(super) fn sizing_keys(&self) -> Vec<&'static str> {
-        let mut keys = vec![HISTORY_BYTES, HISTORY_REVISIONS];
+        let mut keys = vec![HISTORY_BYTES, HISTORY_REVISIONS, SNAPSHOT_LOG_BYTES];
         if self.raised_request_bytes().is_some() {
             keys.extend([REQUEST_BYTES, CHANGE_BYTES, SEGMENT_BYTES]);
         }

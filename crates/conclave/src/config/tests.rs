@@ -158,16 +158,24 @@ fn members_that_contradict_each_other_are_refused() {
 #[test]
 fn timing_that_cannot_work_is_refused_and_foolish_timing_warned_of() {
     check(
-        &file("", "[timing]\nheartbeat = \"400ms\""),
+        &file("", "[timing]\nheartbeat = \"1s\""),
         &[
-            "folder/m1.toml: timing.election_min = 300ms must exceed timing.heartbeat = 400ms; otherwise elections never stop",
+            "folder/m1.toml: timing.election_min = 900ms must exceed timing.heartbeat = 1s; otherwise elections never stop",
         ],
     );
-    let warnings = load(&file("", "[timing]\nheartbeat = \"100ms\"")).unwrap().warnings;
+    let warnings = load(&file("", "[timing]\nheartbeat = \"250ms\"")).unwrap().warnings;
     assert_eq!(
         warnings,
-        ["timing.election_min = 300ms is below four heartbeats of 100ms: late packets can cause elections"]
+        ["timing.election_min = 900ms is below four heartbeats of 250ms: late packets can cause elections"]
     );
+}
+
+#[test]
+fn a_file_with_only_a_short_election_max_stays_valid() {
+    for (longest, shortest) in [(400, 300), (600, 400), (1_000, 666), (5_000, 900)] {
+        let loaded = load(&file("", &format!("[timing]\nelection_max = \"{longest}ms\""))).unwrap();
+        assert_eq!(loaded.configuration.timing.election_min.as_millis(), shortest);
+    }
 }
 
 #[test]
@@ -190,11 +198,11 @@ fn limits_that_let_one_protocol_delay_the_others_are_warned_of() {
     for (line, warning) in [
         ("client_memory_bytes = \"3MiB\"", "is below twice limits.request_bytes = 2097152"),
         ("step_rows = 255", "limits.step_rows = 255 is below 256"),
-        ("step_rows = 75001", "is too high for timing.election_min = 300ms"),
+        ("step_rows = 225001", "is too high for timing.election_min = 900ms"),
     ] {
         assert!(matches!(&warnings(line)[..], [only] if only.contains(warning)), "{:?}", warnings(line));
     }
-    for line in ["client_memory_bytes = \"4MiB\"", "step_rows = 256", "step_rows = 75000"] {
+    for line in ["client_memory_bytes = \"4MiB\"", "step_rows = 256", "step_rows = 225000"] {
         assert_eq!(warnings(line), [""; 0], "{line}");
     }
 }

@@ -21,18 +21,16 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     let mut findings: Vec<Finding> = [files, largest, processors, excess].into_iter().flatten().collect();
     match fs::read_to_string("/proc/meminfo") {
         Ok(facts) => {
-            findings.extend(judge_memory(bytes(&facts, "MemAvailable:"), container::memory_limit(), configuration));
+            findings.extend(judge_memory(
+                container::meminfo_bytes(&facts, "MemAvailable:"),
+                container::memory_limit(),
+                configuration,
+            ));
             findings.extend(judge_swap(&facts));
         }
         Err(problem) => findings.push(Finding::skipped(Check::Memory, format!("cannot read /proc/meminfo: {problem}"))),
     }
     findings
-}
-
-/// A number of bytes in `/proc/meminfo`.
-fn bytes(facts: &str, name: &str) -> Option<u64> {
-    let line = facts.lines().find_map(|line| line.strip_prefix(name))?;
-    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
 fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
@@ -70,7 +68,8 @@ fn judge_processors(limit: &str) -> Option<Finding> {
 const SWAPPED_BYTES: u64 = 256 << 20;
 
 fn judge_swap(facts: &str) -> Option<Finding> {
-    let used = bytes(facts, "SwapTotal:")?.saturating_sub(bytes(facts, "SwapFree:")?);
+    let used =
+        container::meminfo_bytes(facts, "SwapTotal:")?.saturating_sub(container::meminfo_bytes(facts, "SwapFree:")?);
     (used > SWAPPED_BYTES).then(|| {
         let used = size(used);
         let message = format!(
@@ -108,7 +107,10 @@ mod tests {
         assert_eq!(judged(Some(GIB), Some(12 * GIB)), told("its container (cgroup) allows 12 GiB"));
         assert_eq!(judged(Some(GIB), Some(need)), told("1 GiB of memory are free"));
         assert_eq!([judged(Some(need), None), judged(None, None)], [None, None]);
-        assert_eq!(bytes("MemFree: 1 kB\nMemAvailable:    2048 kB\n", "MemAvailable:"), Some(2 << 20));
+        assert_eq!(
+            container::meminfo_bytes("MemFree: 1 kB\nMemAvailable:    2048 kB\n", "MemAvailable:"),
+            Some(2 << 20)
+        );
     }
 
     #[test]

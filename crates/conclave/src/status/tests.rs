@@ -149,6 +149,7 @@ fn the_screen_shows_what_holds_memory_and_disk() {
         client_bytes: 9,
     };
     let disk = node::DiskUsage {
+        largest_snapshot_bytes: 0,
         log_bytes: 1,
         snapshot_bytes: 2,
         reserve_bytes: 3,

@@ -233,7 +233,7 @@ fn a_transfer_is_told_with_its_reason() {
     let mut diaries = after_a_kill();
     let peer = |name: &str| Facts { peer: Some(name.to_owned()), ..Facts::default() };
     let because = |why: &str| Facts { because: Some(why.to_owned()), ..peer("m2") };
-    let stalled = "slow disk: a write exceeded the election timeout";
+    let stalled = "slow disk: the log finishes no write";
     let text = format!("transfers leadership to m2: {stalled}; 2 times by now");
     let began = DiaryEntry { facts: because(stalled), ..entry(59_000, "m1", 1, DiaryKind::Transfer, &text) };
     diaries[0].entries.push(began);
@@ -246,9 +246,8 @@ fn a_transfer_is_told_with_its_reason() {
     diaries[1].entries.push(leader(60_003, "m2", 2, "leads term 2: m1 transferred leadership", peer("m1")));
     let first = &answered(&diaries, 70_000)[0];
     assert!(
-        first.ends_with(
-            "It took over from m1. Cause: m1 transferred leadership: slow disk: a write exceeded the election timeout."
-        ),
+        first
+            .ends_with("It took over from m1. Cause: m1 transferred leadership: slow disk: the log finishes no write."),
         "{first}"
     );
     // Without the diary of m1 it is still told who handed over.

@@ -75,6 +75,8 @@ impl<S: Storage> Survivor<S> {
     pub fn read(mut log: S, snapshots: S, protocols: &[Arc<dyn Protocol>]) -> io::Result<Option<Survivor<S>>> {
         let identity = match read_identity(&mut log) {
             Err(IdentityError::Damaged { .. }) => None,
+            // A bad block in this file costs no write. Other failures, such as missing rights, may hit the log too.
+            Err(IdentityError::Failed(failure)) if failure.operation == log::Operation::Read => None,
             read => read.map_err(io::Error::other)?,
         };
         let mut snapshots = Snapshots::read_only(snapshots, specs(protocols));

@@ -88,6 +88,7 @@ pub mod salvage;
 pub mod scrub;
 mod segment;
 pub mod sites;
+mod space;
 mod unreadable;
 
 mod storage;

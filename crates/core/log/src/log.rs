@@ -1,22 +1,23 @@
-//! The open log: appends records, rolls to a new segment, and purges old ones. `recovery.rs` opens it, and the [crate's
-//! head](crate) defines the terms.
+//! The open log: appends records, rolls to a new segment, and purges old ones. `recovery.rs` opens it, `space.rs`
+//! provides its files, and the [crate's head](crate) defines the terms.
 //!
 //! Crash safety rests on the order of the steps: a crash between any two of them leaves a log that opens.
 
 use std::collections::VecDeque;
-use std::io::{ErrorKind, IoSlice};
+use std::io::IoSlice;
 use std::mem;
+use std::ops::Range;
 
 use crate::batch::{Append, BatchPosition, Encoded};
 use crate::disk::Disk;
 use crate::error::{AppendError, Shortage, StorageError};
 use crate::format::{
     HEADER_BLOCK, NOTE_MAX, PURGE_RECORD, RECORD_HEADER, RESERVED, RecordHeader, RecordKind, SegmentHeader,
-    body_checksum, padding, record_size, reserve_generation, segment_name, spare_name,
+    body_checksum, padding, record_size,
 };
 use crate::options::LogOptions;
 use crate::record::Sequence;
-use crate::segment::{Active, Sealed, failed_for_lack_of_space, make_segment, make_spare};
+use crate::segment::{Active, Sealed};
 use crate::sites::crash_site;
 use crate::storage::Storage;
 
@@ -69,6 +70,8 @@ pub struct Log<S: Storage> {
     pub(crate) active: Active<S::File>,
     /// The names of unused segment files that have the size in `options`. The last one is used first.
     pub(crate) spares: Vec<String>,
+    /// The user's limit for all segments and spares together, in bytes.
+    pub(crate) files_bytes_max: u64,
     /// The latest disk-full error from creating a segment, while the shortage lasts.
     pub(crate) disk_full: Option<StorageError>,
     /// The next sequence to give out.
@@ -192,6 +195,12 @@ impl<S: Storage> Log<S> {
         self.active.header.salt
     }
 
+    /// The generations of the live segments.
+    pub fn generations(&self) -> Range<u64> {
+        let active = self.active.header.generation;
+        self.sealed.front().map_or(active, |segment| segment.generation)..active + 1
+    }
+
     /// The size and the health of the log.
     pub fn status(&self) -> LogStatus {
         LogStatus {
@@ -217,12 +226,12 @@ impl<S: Storage> Log<S> {
         BatchPosition { segment: &self.active.header, next: self.next, chain: self.active.chain }
     }
 
-    fn check_not_failed(&self) -> Result<(), StorageError> {
+    pub(crate) fn check_not_failed(&self) -> Result<(), StorageError> {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
     /// Records the first failure, which every later call returns.
-    fn record_failure<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
+    pub(crate) fn record_failure<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
         if let Err(failure) = &result {
             self.failure.get_or_insert_with(|| failure.clone());
         }
@@ -243,7 +252,7 @@ impl<S: Storage> Log<S> {
     }
 
     /// Bytes left in the active segment for ordinary records.
-    fn room(&self) -> u64 {
+    pub(crate) fn room(&self) -> u64 {
         (self.active.header.size - RESERVED).saturating_sub(self.active.position)
     }
 
@@ -364,134 +373,6 @@ impl<S: Storage> Log<S> {
         self.sealed.push_back(Sealed { generation: old.generation, first: old.first, size: old.size });
         self.active = next;
         Ok(())
-    }
-
-    /// Makes the next segment. Prefers a spare beyond the reserve, then a new file. Uses the reserve only on a full
-    /// disk.
-    fn make_next(&mut self, header: SegmentHeader) -> Result<Active<S::File>, AppendError> {
-        let checked = self.replace_broken_spares();
-        self.record_failure(checked)?;
-        if self.spares.len() <= self.options.reserve {
-            match make_segment(&mut self.disk, header, None) {
-                Err(failure) if failed_for_lack_of_space(&failure) => {
-                    self.disk_full = Some(failure.clone());
-                    if self.spares.is_empty() {
-                        return Err(AppendError::Full { failure, appended: 0 });
-                    }
-                }
-                made => {
-                    let next = self.record_failure(made)?;
-                    self.try_end_shortage();
-                    return Ok(next);
-                }
-            }
-        }
-        let spare = self.spares.pop();
-        let made = make_segment(&mut self.disk, header, spare.as_deref());
-        Ok(self.record_failure(made)?)
-    }
-
-    /// Replaces spares that another program has deleted or shortened. Recovery would treat a segment of the wrong size
-    /// as damaged.
-    fn replace_broken_spares(&mut self) -> Result<(), StorageError> {
-        let before = self.spares.len();
-        for name in mem::take(&mut self.spares) {
-            let Some(file) = unless_missing(self.disk.open(name))? else { continue };
-            if self.disk.length(&file)? == self.options.segment_size {
-                self.spares.push(file.name);
-            } else {
-                self.disk.remove(&file.name)?;
-            }
-        }
-        if self.spares.len() < before { self.make_reserve() } else { Ok(()) }
-    }
-
-    /// Refills the reserve as far as disk space allows. Call it periodically during a [`shortage`](Log::shortage).
-    ///
-    /// # Errors
-    /// The storage fails for another reason than a full disk. That failure is final.
-    pub fn replenish(&mut self) -> Result<(), AppendError> {
-        self.check_not_failed()?;
-        let made = self.make_reserve();
-        Ok(self.record_failure(made)?)
-    }
-
-    pub(crate) fn make_reserve(&mut self) -> Result<(), StorageError> {
-        for number in 0.. {
-            if self.spares.len() >= self.options.reserve {
-                break;
-            }
-            if self.spares.contains(&spare_name(reserve_generation(number))) {
-                continue;
-            }
-            match make_spare(&mut self.disk, number, self.options.segment_size) {
-                // This spare is used last: it was never written, so its first writes are slower.
-                Ok(name) => self.spares.insert(0, name),
-                Err(failure) if failed_for_lack_of_space(&failure) => {
-                    self.disk_full = Some(failure);
-                    return Ok(());
-                }
-                Err(failure) => return Err(failure),
-            }
-        }
-        self.try_end_shortage();
-        Ok(())
-    }
-
-    /// Ends the shortage if the reserve is complete, and one more segment exists or fits. Without that margin, the next
-    /// roll would start a new shortage.
-    fn try_end_shortage(&mut self) {
-        let spares = self.spares.len();
-        let &LogOptions { reserve, segment_size, .. } = &self.options;
-        if self.disk_full.is_none() || spares < reserve {
-            return;
-        }
-        // If the free space is unknown, the next roll finds out whether a segment fits.
-        if spares > reserve || self.disk.storage.room().map_or(true, |room| room >= segment_size) {
-            self.disk_full = None;
-        }
-    }
-
-    /// The remaining reserve, if the disk has no space for another segment.
-    pub fn shortage(&self) -> Option<Shortage> {
-        let failure = self.disk_full.clone()?;
-        let left = self.spares.len();
-        let bytes_left = self.room() + left as u64 * self.options.segment_size;
-        Some(Shortage { failure, left, reserve: self.options.reserve, bytes_left })
-    }
-
-    /// Turns purged segments into spares, and removes those that are not needed.
-    pub(crate) fn recycle(&mut self, purged: &[Sealed]) -> Result<(), StorageError> {
-        for segment in purged {
-            let name = segment_name(segment.generation);
-            let wanted = self.spares.len() < self.options.spares();
-            if wanted && segment.size == self.options.segment_size {
-                let spare = spare_name(segment.generation);
-                crash_site("log.recycle.before-rename");
-                let renamed = unless_missing(self.disk.rename(&name, &spare))?;
-                crash_site("log.recycle.after-rename");
-                self.spares.extend(renamed.map(|()| spare));
-            } else {
-                crash_site("log.recycle.before-remove");
-                unless_missing(self.disk.remove(&name))?;
-                crash_site("log.recycle.after-remove");
-            }
-        }
-        if !purged.is_empty() {
-            self.try_end_shortage();
-        }
-        crash_site("log.recycle.before-folder-sync");
-        self.disk.sync_folder()?;
-        crash_site("log.recycle.after-folder-sync");
-        Ok(())
-    }
-}
-
-/// Maps `NotFound` to `None`, for files that hold no needed record.
-fn unless_missing<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
-    match result {
-        Err(failure) if failure.source.kind() == ErrorKind::NotFound => Ok(None),
-        result => result.map(Some),
     }
 }
 

@@ -9,11 +9,14 @@ pub struct LogOptions {
     /// Bytes of a segment file, its header included: a multiple of 4096, from 16 KiB to 1 GiB. Default 64 MiB.
     pub segment_size: u64,
     /// How many purged segments are kept for reuse; the others are removed. At least one is kept in any case, so
-    /// that a purge on a full disk always helps. Default 4.
+    /// that a purge on a full disk always helps. A log keeps more while it has more sealed segments. Default 4.
     pub spares_max: usize,
     /// The number of preallocated segments that the log uses only when the disk is full. They are kept in addition to
     /// `spares_max`. Default 0.
     pub reserve: usize,
+    /// The bytes of the disk that an existing log leaves free when it opens with an incomplete reserve. This holds until
+    /// [`Log::limit_files`](crate::Log::limit_files). Default 0.
+    pub keep_free: u64,
     /// Seeds the record checksums of a new log; an existing log keeps its salt. Use a random number, so that a client
     /// cannot store bytes that pass for a record. Default 0.
     pub salt: u32,
@@ -33,7 +36,7 @@ impl LogOptions {
         self.segment_size - HEADER_BLOCK - RESERVED - RECORD_HEADER
     }
 
-    /// The maximum number of unused segment files that the log keeps, including the reserve.
+    /// The maximum number of unused segment files that a short log keeps, including the reserve.
     pub(crate) fn spares(&self) -> usize {
         self.spares_max.max(1) + self.reserve
     }
@@ -48,6 +51,6 @@ impl LogOptions {
 
 impl Default for LogOptions {
     fn default() -> Self {
-        LogOptions { segment_size: 64 << 20, spares_max: 4, reserve: 0, salt: 0, must_exist: false }
+        LogOptions { segment_size: 64 << 20, spares_max: 4, reserve: 0, keep_free: 0, salt: 0, must_exist: false }
     }
 }

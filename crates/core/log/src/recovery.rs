@@ -221,6 +221,7 @@ fn create<S: Storage>(mut disk: Disk<S>, options: LogOptions, listing: Listing) 
         sealed: VecDeque::new(),
         active,
         spares: Vec::new(),
+        files_bytes_max: u64::MAX,
         disk_full: None,
         next: 1,
         note: Vec::new(),
@@ -329,10 +330,23 @@ fn repair<S: Storage>(
     let disk_full = None;
     let buffer = Vec::new();
     let failure = None;
-    let mut log = Log { disk, options, sealed, active, spares, disk_full, next, note, buffer, failure };
+    let mut log = Log {
+        disk,
+        options,
+        sealed,
+        active,
+        spares,
+        files_bytes_max: u64::MAX,
+        disk_full,
+        next,
+        note,
+        buffer,
+        failure,
+    };
     log.recycle(&retired)?;
     crash_site("recovery.before-mark");
     log.mark()?;
+    log.keep_free();
     log.make_reserve()?;
     crash_site("recovery.mended");
     Ok((log, report))

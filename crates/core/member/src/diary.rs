@@ -213,7 +213,7 @@ pub enum DiaryCause {
     LostQuorum,
     /// An operator or a shutdown requested the transfer to `peer`.
     TransferRequested,
-    /// The leader transfers to `peer`, because a write exceeded the election timeout.
+    /// The leader transfers to `peer`, because its disk has stalled.
     SlowDisk,
     /// The leader transfers to `peer`, which has a higher priority.
     HigherPriority,

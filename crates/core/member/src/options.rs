@@ -82,8 +82,9 @@ impl Default for Timing {
     fn default() -> Self {
         Timing {
             heartbeat: Duration::from_millis(50),
-            election_min: Duration::from_millis(300),
-            election_max: Duration::from_millis(600),
+            // A pause of 700 ms causes no election, and a hung leader is still replaced within 1.4 s.
+            election_min: Duration::from_millis(900),
+            election_max: Duration::from_millis(1400),
         }
     }
 }
@@ -137,6 +138,11 @@ pub struct Limits {
     pub history_revisions: usize,
     /// The age beyond which the leader compacts history, however little it is. Zero: no such bound.
     pub history_age: Duration,
+    /// In a protocol whose clients read old revisions, history of up to this age may exceed its limits by the free part
+    /// of the quota.
+    pub young_history: Duration,
+    /// The memory of this machine, if no `memory_bytes` is configured. It bounds the young history.
+    pub machine_bytes: Option<u64>,
     /// The most records in each queue of a [decision table](state::TableId::decision_table). The oldest is evicted.
     pub decision_records: usize,
     /// Bytes of live keys, rows and leases above which the diary, the status and the metrics warn.
@@ -175,6 +181,8 @@ pub struct Limits {
     pub reserve_segments: usize,
     /// Bytes of log after which the member writes a snapshot and purges the log up to the previous snapshot.
     pub snapshot_log_bytes: u64,
+    /// Whether the log between two snapshots may grow to the size of the state, if that exceeds `snapshot_log_bytes`.
+    pub snapshots_follow_state: bool,
     /// Bytes by which a leader's log may exceed `snapshot_log_bytes` while a member catches up by a snapshot; then it
     /// is compacted.
     pub catch_up_log_bytes: u64,
@@ -238,6 +246,8 @@ impl Default for Limits {
             history_revisions: 1_000_000,
             decision_records: state::DEFAULT_DECISION_RECORDS,
             history_age: Duration::ZERO,
+            young_history: Duration::ZERO,
+            machine_bytes: None,
             quota_soft_bytes: 6 * 1024 * 1024 * 1024,
             quota_hard_bytes: 8 * 1024 * 1024 * 1024,
             quota_row_bytes: 0,
@@ -253,6 +263,7 @@ impl Default for Limits {
             segment_bytes: 64 * 1024 * 1024,
             reserve_segments: 1,
             snapshot_log_bytes: 256 * 1024 * 1024,
+            snapshots_follow_state: false,
             catch_up_log_bytes: 2 * 1024 * 1024 * 1024,
             log_memory_bytes: 1024 * 1024,
             transfer_bytes_per_second: 256 * 1024 * 1024,

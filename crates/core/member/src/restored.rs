@@ -19,6 +19,8 @@ const EPOCH_UNIX_MILLISECONDS: u64 = 1_767_225_600_000;
 const REVISIONS_PER_MILLISECOND: u64 = 100;
 /// The most revisions that the clock can add. It limits the effect of a wrong clock.
 const ADDED_REVISIONS_MAX: u64 = 1 << 56;
+/// A lead over the clock is a multiple of this number. The clock takes almost 12 days for it.
+const LEAD_STEP: u64 = 100_000_000_000;
 /// A wrong clock gives at most this term, which leaves room for protocols whose epochs have 31 bits.
 const TERM_MAX: u64 = 1 << 30;
 
@@ -38,12 +40,21 @@ pub(crate) fn is_marked(roster: &Roster) -> bool {
 /// The first revision for a state with this revision and this time of its last change. A later restore gets a higher
 /// one.
 pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
-    let since = |then: u64| {
-        let milliseconds = now_unix_milliseconds.saturating_sub(then.max(EPOCH_UNIX_MILLISECONDS));
-        milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(ADDED_REVISIONS_MAX)
-    };
-    // The argument of `max` covers a state whose revision is ahead of the clock.
-    since(EPOCH_UNIX_MILLISECONDS).max(revision.saturating_add(since(changed_unix_milliseconds)))
+    // A lead stays, so the result passes all that the old ensemble can have written since. It is rounded up, so that it
+    // is the same for an earlier and a later backup of that ensemble.
+    let lead = lead_over_clock(revision, changed_unix_milliseconds).div_ceil(LEAD_STEP).saturating_mul(LEAD_STEP);
+    by_clock(now_unix_milliseconds).saturating_add(lead).max(revision)
+}
+
+/// The number by which a revision was ahead of the clock when it was written.
+#[must_use]
+pub fn lead_over_clock(revision: u64, changed_unix_milliseconds: u64) -> u64 {
+    revision.saturating_sub(by_clock(changed_unix_milliseconds))
+}
+
+fn by_clock(unix_milliseconds: u64) -> u64 {
+    let milliseconds = unix_milliseconds.saturating_sub(EPOCH_UNIX_MILLISECONDS);
+    milliseconds.saturating_mul(REVISIONS_PER_MILLISECOND).min(ADDED_REVISIONS_MAX)
 }
 
 /// The term before the first election. Some clients refuse a cluster whose term is lower than one that they have seen,
@@ -67,12 +78,23 @@ mod tests {
     }
 
     #[test]
+    fn a_second_try_with_another_backup_of_a_restored_ensemble_starts_higher() {
+        let restored = first_revision(7, SAVED, SAVED);
+        let backups = [(10, 60_000), (20, 90_000)].map(|(writes, time)| (restored + writes + LEAD_STEP, SAVED + time));
+        for [first, second] in [backups, [backups[1], backups[0]]] {
+            assert!(
+                first_revision(first.0, first.1, SAVED + 100_000) < first_revision(second.0, second.1, SAVED + 101_000)
+            );
+        }
+    }
+
+    #[test]
     fn a_later_restore_starts_higher_and_a_wrong_clock_lowers_no_revision() {
         for revision in [7, 1 << 50] {
             let [first, second] = [1000, 2000].map(|later| first_revision(revision, SAVED, SAVED + later));
             assert!(first > revision && second - first == 100_000);
-            assert_eq!(first_revision(revision, SAVED, 0), revision);
-            assert_eq!(first_revision(revision, SAVED, u64::MAX), revision + ADDED_REVISIONS_MAX);
+            assert!(first_revision(revision, SAVED, 0) >= revision);
+            assert!(first_revision(revision, SAVED, u64::MAX) <= revision + LEAD_STEP + ADDED_REVISIONS_MAX);
         }
         let newer_backup = first_revision(9000, SAVED + 5000, SAVED + 7000);
         assert!(first_revision(7, SAVED, SAVED + 6000) < newer_backup);

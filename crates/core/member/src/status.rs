@@ -124,7 +124,7 @@ impl Display for DataLoss {
                 out,
                 "the leader lacks acknowledged writes up to log entry {last}: a member was started from an old copy of its data \
                  folder, or has lost the end of its log. This member keeps the writes, and serves no client. Save its data folder \
-                 before you replace it: `conclave log dump` prints them"
+                 before you replace it: `conclave log dump --json` prints them"
             ),
         }
     }
@@ -162,6 +162,8 @@ pub enum FindingKind {
         /// Negative if the member's clock is behind.
         ahead_seconds: i64,
     },
+    /// The member leads, and has compacted [young history](crate::Limits::young_history) for lack of room.
+    ShortHistory,
     /// The member has seen many elections in a short time.
     FrequentElections,
 }
@@ -236,6 +238,8 @@ pub struct DiskUsage {
     pub reserve_bytes: u64,
     /// The snapshots, with the file for the next one.
     pub snapshot_bytes: u64,
+    /// The largest of those files. It must stay until the next snapshot is complete.
+    pub largest_snapshot_bytes: u64,
     /// Damaged files, and the data from before a recovery. They may hold the last copy of a write.
     pub set_aside_bytes: u64,
     /// One of those files is a state that differed from that of the other members.

@@ -5,10 +5,14 @@ use std::sync::Arc;
 
 use state::{History, State, TableSpec};
 
-use crate::{Limits, Protocol, ProtocolId};
+use crate::{Limits, Protocol, ProtocolId, Protocols};
 
 /// Each protocol may hold `quota.hard_bytes` divided by this value, even if the other protocols have filled the quota.
 const RESERVES_PER_QUOTA: u64 = 16;
+
+/// Data and young history together take at most the machine's memory divided by this value. A snapshot can double them,
+/// and the machine may have other work.
+const MACHINE_PART: u64 = 8;
 
 /// The configured quota of one protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +127,25 @@ impl Limits {
     #[must_use]
     pub fn quota_reserve_bytes(&self) -> u64 {
         self.quota_hard_bytes / RESERVES_PER_QUOTA
+    }
+
+    /// The memory that is planned for data and that they do not use, so that young history may. That includes the
+    /// reserves of the other protocols.
+    pub(crate) fn spare_bytes(&self, state: &State, protocols: &Protocols) -> u64 {
+        if self.young_history.is_zero() {
+            return 0;
+        }
+        let has_tables =
+            |quota: &&ProtocolQuota| protocols.find(quota.protocol).is_some_and(|known| !known.tables().is_empty());
+        let others = self.protocol_quotas.iter().filter(has_tables).count().saturating_sub(1) as u64;
+        (self.quota_hard_bytes + others * self.quota_reserve_bytes()).saturating_sub(self.counted_bytes(state))
+    }
+
+    /// The history of all protocols that this machine's memory can hold. It is never below the usual limits.
+    pub(crate) fn machine_history_bytes(&self, state: &State, protocols: usize) -> u64 {
+        let Some(machine) = self.machine_bytes.filter(|_| !self.young_history.is_zero()) else { return u64::MAX };
+        let usual = self.history_bytes + protocols as u64 * self.short_history_bytes;
+        usual + (machine / MACHINE_PART).saturating_sub(state.bytes())
     }
 
     /// `NAME.quota_bytes` of this protocol, if it is set.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -65,6 +65,8 @@ pub(crate) struct Shared {
     pub(crate) status: watch::Sender<Arc<Status>>,
     /// See [`Handle::leadership_changes`].
     leadership: watch::Sender<Arc<Status>>,
+    /// When the status last ceased to name a leader.
+    leader_lost_at: Mutex<Option<tokio::time::Instant>>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) limits: Limits,
     pub(crate) timings: Timings,
@@ -93,6 +95,7 @@ impl Shared {
             view: ArcSwap::from_pointee(view),
             cutoffs: Cutoffs::default(),
             leadership: watch::Sender::new(Arc::new(status.clone())),
+            leader_lost_at: Mutex::default(),
             status: watch::Sender::new(Arc::new(status)),
             hub,
             limits,
@@ -119,6 +122,10 @@ impl Shared {
 }
 
 impl Shared {
+    pub(crate) fn leader_lost_at(&self) -> Option<tokio::time::Instant> {
+        *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Replaces the status, and wakes the receivers that the change concerns.
     pub(crate) fn publish_status(&self, status: Status) {
         let status = Arc::new(status);
@@ -126,6 +133,9 @@ impl Shared {
             // Update both channels under this lock, so that a reader of both never goes back to an older leader.
             self.status.send_replace(Arc::clone(&status));
             let old = std::mem::replace(shown, status);
+            if old.leader.is_some() && shown.leader.is_none() {
+                *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(tokio::time::Instant::now());
+            }
             let mut members = old.members.iter().zip(&shown.members);
             (old.id, old.role, old.term, old.leader) != (shown.id, shown.role, shown.term, shown.leader)
                 || old.members.len() != shown.members.len()
@@ -238,7 +248,7 @@ impl Handle {
         &self.shared.memory
     }
 
-    /// Whether this member leads, and a majority has confirmed that within `timing.election_max`. The call reads the
+    /// Whether this member leads, and a majority has confirmed that within `timing.election_min`. The call reads the
     /// clock, so the result becomes false even if the event loop stalls.
     #[must_use]
     pub fn is_confirmed_leader(&self) -> bool {

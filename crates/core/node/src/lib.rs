@@ -14,6 +14,7 @@ mod handle;
 mod hub;
 mod inbox;
 mod inspect;
+mod leaderless;
 mod memory;
 mod numbering;
 mod open_files;
@@ -44,6 +45,7 @@ pub use log::sites as crash_sites;
 pub use member::EntryTrace;
 pub use member::join;
 pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
+pub use member::restored::lead_over_clock;
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
     DiaryEntry, DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Expiry, Facts, Failure, Histogram,

@@ -46,6 +46,20 @@ pub fn memory_limit() -> Option<u64> {
     least_limit(|name| settings("memory", name))
 }
 
+/// The memory of this machine, or of this process's group if that is less.
+#[must_use]
+pub fn machine_memory() -> Option<u64> {
+    let facts = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    meminfo_bytes(&facts, "MemTotal:").into_iter().chain(memory_limit()).min()
+}
+
+/// A number of bytes in the text of `/proc/meminfo`.
+#[must_use]
+pub fn meminfo_bytes(facts: &str, name: &str) -> Option<u64> {
+    let line = facts.lines().find_map(|line| line.strip_prefix(name))?;
+    Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
+}
+
 fn least_limit(settings: impl Fn(&str) -> Vec<String>) -> Option<u64> {
     let files = ["memory.max", "memory.limit_in_bytes", "memory.stat"].map(settings).concat();
     // Version 1 also tells the limit of the groups that a container cannot see.

@@ -1,4 +1,4 @@
-//! Findings of a member about stalled links, disks and clocks: their JSON and their problems. Knows no HTTP.
+//! Findings of a member about stalled links, disks, clocks and the history: their JSON and their problems. Knows no HTTP.
 
 use frontend::view::Problem;
 use node::{Finding, FindingKind, Status};
@@ -11,6 +11,7 @@ const STALLED_DISKS: &str = "stalled_disks";
 const LAGGING_MEMBERS: &str = "lagging_members";
 const LOST_ENTRIES: &str = "lost_entries";
 const REFUSED_FOLDERS: &str = "refused_folders";
+const SHORT_HISTORY: &str = "short_history";
 const CLOCK_SKEW: &str = "clock_skew";
 const FREQUENT_ELECTIONS: &str = "frequent_elections";
 
@@ -43,6 +44,7 @@ pub(crate) fn reports(status: &Status) -> Vec<FindingReport> {
             FindingKind::LostEntries => (LOST_ENTRIES, name.clone()),
             FindingKind::FolderRefused { by } => (REFUSED_FOLDERS, format!("{name} by {}", status.member(by)?.name)),
             FindingKind::ClockSkew { ahead_seconds } => (CLOCK_SKEW, format!("{name} = {own} {ahead_seconds:+} s")),
+            FindingKind::ShortHistory => (SHORT_HISTORY, name.clone()),
             FindingKind::FrequentElections => (FREQUENT_ELECTIONS, name.clone()),
         };
         Some(FindingReport { kind: kind.to_owned(), member: name.clone(), subject })
@@ -73,6 +75,11 @@ pub(crate) fn problems<'a>(findings: impl IntoIterator<Item = &'a FindingReport>
             REFUSED_FOLDERS,
             "members that a peer refuses, because it knows them with another data folder",
             "Remove each of these members, and add it again with an empty data folder.",
+        ),
+        Problem::warning(
+            SHORT_HISTORY,
+            "leaders that have compacted history of the last five minutes",
+            "Slow watchers must list again. Give all members more memory or a larger disk, or set limits.history_bytes to accept a shorter history.",
         ),
         Problem::warning(CLOCK_SKEW, "clocks that differ from the leader's", "Synchronize the clocks with NTP."),
         Problem::warning(FREQUENT_ELECTIONS, "members that see frequent elections", "`conclave why` names the causes."),

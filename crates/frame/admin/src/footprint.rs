@@ -34,12 +34,16 @@ impl MemoryReport {
     }
 }
 
-/// Whether the free space is less than twice the need of the next log file and the next snapshot.
+/// Whether no further log file fits, or the room is less than twice the need of that file and the next snapshot.
 pub(crate) fn is_nearly_full(report: &Report) -> bool {
     let Some(host) = &report.host else { return false };
     let Some((free, segment)) = host.disk_free_bytes.zip(host.segment_bytes) else { return false };
     let parts = report.protocol_history_bytes.values().copied().chain([report.state_bytes, segment]);
-    free / 2 < parts.fold(0, u64::saturating_add)
+    let need = parts.fold(0, u64::saturating_add);
+
+    // The next snapshot can take the place of the older ones.
+    let older = report.disk.map_or(0, |disk| disk.snapshot_bytes.saturating_sub(disk.largest_snapshot_bytes));
+    free < segment || free.saturating_add(older) / 2 < need
 }
 
 /// The advice for a full disk, with what takes the room.

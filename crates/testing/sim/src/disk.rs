@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use log::Operation;
 use log::memory::{MemoryFile, MemoryStorage};
+use log::{Operation, Storage as _};
 use node::{Batch, LogWriter, Options, Protocol, Recovery, SnapshotFile, Snapshots, encode_records, recover_from};
-use node::{DiskShortage, LogIndex, SnapshotRequest};
+use node::{DiskShortage, DiskUsage, LogIndex, SnapshotRequest};
 use raft::{Entries, Evicted, Fetch, LogId, Reader, Recovered, SnapshotMeta, Ticket, Write};
 use state::State;
 
@@ -276,6 +276,28 @@ impl Disk {
         }
     }
 
+    /// Puts both folders on one file system of this size, and measures it. Call it again before each write.
+    ///
+    /// # Errors
+    /// The storage fails.
+    pub fn share(&mut self, bytes: u64) -> io::Result<DiskUsage> {
+        let mut usage = DiskUsage::default();
+        for (name, length) in lengths(&mut self.log_folder)? {
+            let is_spare = std::path::Path::new(&name).extension().is_some_and(|end| end == "spare");
+            *(if is_spare { &mut usage.reserve_bytes } else { &mut usage.log_bytes }) += length;
+        }
+        for (_, length) in lengths(&mut self.snapshot_folder)? {
+            usage.snapshot_bytes += length;
+            usage.largest_snapshot_bytes = usage.largest_snapshot_bytes.max(length);
+        }
+
+        let log_bytes = usage.log_bytes + usage.reserve_bytes;
+        usage.free_bytes = bytes - log_bytes - usage.snapshot_bytes;
+        self.log_folder.set_capacity(Some(log_bytes + usage.free_bytes));
+        self.snapshot_folder.set_capacity(Some(usage.snapshot_bytes + usage.free_bytes));
+        Ok(usage)
+    }
+
     /// Whether a write is under way.
     #[must_use]
     pub fn is_busy(&self) -> bool {
@@ -335,6 +357,16 @@ impl Disk {
     pub fn take_unacknowledged(&mut self) -> Vec<Write<Batch>> {
         std::mem::take(&mut self.unacknowledged)
     }
+}
+
+/// The name and the length of each file.
+fn lengths(folder: &mut MemoryStorage) -> io::Result<Vec<(String, u64)>> {
+    let mut lengths = Vec::new();
+    for name in folder.list()? {
+        let file = folder.open(&name)?;
+        lengths.push((name, folder.length(&file)?));
+    }
+    Ok(lengths)
 }
 
 fn recover(

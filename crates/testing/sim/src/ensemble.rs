@@ -10,7 +10,7 @@ use std::time::Duration;
 use member::release::{NEWEST_VERSION, Release};
 use node::{
     Answer, Event, Failure, Limits, Member, MemberAddress, MemberEffects, MemberRole, NodeId, Now, Options, Protocol,
-    Published, RequestTag, Timing,
+    Published, RequestTag,
 };
 
 use crate::disk::{Death, Disk, Written};
@@ -91,7 +91,7 @@ fn machine(id: NodeId) -> Machine {
         listen_peer: None,
         encryption: None,
         data: PathBuf::new(),
-        timing: Timing::default(),
+        timing: crate::plan::SHORT_TIMING,
         limits,
     };
     let disk = Disk::new(limits.segment_bytes, None);

@@ -7,8 +7,8 @@
 //! 2. All faults end. The ensemble must converge and serve requests.
 //! 3. The checkers in [`check`] verify the clients' history.
 //!
-//! [`campaign`] runs many seeds: see `cargo xtask sim --help`. [`joining`], [`neighbours`], [`recovery`] and
-//! [`ensemble`] are smaller simulations, each for one topic.
+//! [`campaign`] runs many seeds: see `cargo xtask sim --help`. [`joining`], [`neighbours`], [`recovery`],
+//! [`small_disk`] and [`ensemble`] are smaller simulations, each for one topic.
 //!
 //! # Limits
 //! A run must not use a socket, a file or the machine's clock. [`registers`] replaces the real protocols. The simulator
@@ -32,6 +32,7 @@ pub mod recovery;
 pub mod registers;
 pub mod rng;
 pub mod sabotage;
+pub mod small_disk;
 mod world;
 
 pub use coverage::Coverage;

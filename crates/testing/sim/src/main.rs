@@ -23,10 +23,11 @@ Simulates an ensemble deterministically under faults, and checks the invariants 
                      frequent faults, or 20 to 90 minutes of rare faults)
   --list             list all kinds of fault and all invariants
 
-Other simulations (the first three accept --from and --minutes):
+Other simulations (the first four accept --from and --minutes):
   --neighbours K     run K seeds in which one protocol overloads the members and must not delay another
   --joins K          run K seeds in which members join and replace themselves
   --partitions K     run K seeds of the Kafka controller and its brokers, under crashes and reassignments
+  --small-disks K    run K seeds in which clients overwrite their data on a small disk
   --recovery [FAMILY [CASE]]
                      run all recovery cases, one family of cases, or one case
 
@@ -48,6 +49,7 @@ enum Kind {
     Joins,
     Neighbours,
     Partitions,
+    SmallDisks,
 }
 
 /// The parsed command line.
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
             Kind::Joins => joins(flags),
             Kind::Neighbours => neighbours(flags),
             Kind::Partitions => partitions(flags),
+            Kind::SmallDisks => small_disks(flags),
         })
     };
     match ran {
@@ -210,6 +213,32 @@ fn partitions(flags: Flags) -> io::Result<bool> {
     Ok(true)
 }
 
+/// Runs seeds of overwrites on a small disk. False if a rule was broken.
+fn small_disks(flags: Flags) -> io::Result<bool> {
+    let begun = Instant::now();
+    let limit = flags.minutes.map(|minutes| Duration::from_secs(minutes * 60));
+    let mut written = 0;
+    let mut shortages = 0;
+    let mut next = flags.from;
+    while next - flags.from < flags.count && limit.is_none_or(|limit| begun.elapsed() < limit) {
+        match conclave_sim::small_disk::run(next) {
+            Ok(outcome) => {
+                written += outcome.written;
+                shortages += outcome.shortages;
+            }
+            Err(broken) => {
+                say(&format!(
+                    "seed {next}, {broken}\nrepeat it with: cargo xtask sim --small-disks 1 --from {next}\n"
+                ))?;
+                return Ok(false);
+            }
+        }
+        next += 1;
+    }
+    say(&format!("summary from={} next={next} written={written} shortages={shortages}\n", flags.from))?;
+    Ok(true)
+}
+
 fn parse(arguments: &[String]) -> Result<Flags, String> {
     let mut flags = Flags {
         world: Kind::Ensemble,
@@ -249,6 +278,10 @@ fn parse(arguments: &[String]) -> Result<Flags, String> {
             }
             "--partitions" => {
                 flags.world = Kind::Partitions;
+                flags.count = number;
+            }
+            "--small-disks" => {
+                flags.world = Kind::SmallDisks;
                 flags.count = number;
             }
             "--from" => flags.from = number,

@@ -14,6 +14,13 @@ use crate::network::Conditions;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 
+/// A third of the default election timeouts, so that a run has many elections. Only an ordinary day has the defaults.
+pub(crate) const SHORT_TIMING: Timing = Timing {
+    heartbeat: Duration::from_millis(50),
+    election_min: Duration::from_millis(300),
+    election_max: Duration::from_millis(600),
+};
+
 /// The inputs of a run besides its seed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Settings {
@@ -39,6 +46,8 @@ pub enum Pace {
 pub struct Plan {
     /// The frequency of requests and faults.
     pub pace: Pace,
+    /// The only faults are short stalls, pauses and hand-overs, and no request may fail.
+    pub is_ordinary_day: bool,
     /// The number of initial members.
     pub members: u64,
     /// The number of spare machines for new members.
@@ -135,6 +144,7 @@ impl Plan {
         };
         Plan {
             pace,
+            is_ordinary_day: false,
             members: if rng.percent(70) { 3 } else { 5 },
             spares: if faults.iter().any(|fault| fault.needs_spares()) { rng.between(1, 4) } else { 0 },
             faults,
@@ -181,6 +191,31 @@ impl Plan {
         Plan { replay: self.replay.min(heartbeat / self.limits.entry_bytes as u64), ..self }
     }
 
+    /// Replaces the plan by one with the default timeouts, a constant load and the disks of a cloud.
+    pub(crate) fn for_ordinary_day(self, rng: &mut Rng) -> Plan {
+        Plan {
+            pace: Pace::Dense,
+            is_ordinary_day: true,
+            spares: 0,
+            faults: Vec::new(),
+            // Each event is over before the next one.
+            fault_gap: (4 * SECOND, 5 * SECOND),
+            duration: self.duration.min(90 * SECOND),
+            network: Conditions { delay: self.network.delay.min(5 * MILLISECOND), ..self.network },
+            sync: (5 * MILLISECOND, 20 * MILLISECOND),
+            clients: ClientPlan { timeout: 12 * SECOND, ..ClientPlan::draw(rng) },
+            timing: Timing::default(),
+            // A snapshot would hide the fate of a paused leader's entries.
+            limits: Limits {
+                request_timeout: Limits::default().request_timeout,
+                snapshot_log_bytes: 1 << 40,
+                ..self.limits
+            },
+            ..self
+        }
+        .with_capped_replay()
+    }
+
     /// For a drill, replaces the plan by one with a high load and no random faults.
     fn adapted_to_drill(self) -> Plan {
         if self.drill.is_none() {
@@ -201,7 +236,7 @@ impl Plan {
             faults: Vec::new(),
             duration: crate::drill::DURATION,
             limits: Limits { request_timeout: Duration::from_secs(1), ..self.limits },
-            timing: Timing::default(),
+            timing: SHORT_TIMING,
             clients,
             ..self
         }
@@ -262,7 +297,7 @@ fn draw_delay(rng: &mut Rng) -> u64 {
 }
 
 fn draw_timing(pace: Pace, rng: &mut Rng) -> Timing {
-    let default = Timing::default();
+    let default = SHORT_TIMING;
     let slower = |factor| Timing {
         heartbeat: default.heartbeat * factor,
         election_min: default.election_min * factor,
@@ -335,5 +370,6 @@ fn draw_limits(pace: Pace, rng: &mut Rng) -> Limits {
     if rng.percent(30) {
         limits.step_rows = usize::try_from(rng.magnitude(4, 16)).expect("small");
     }
+    limits.snapshots_follow_state = limits.reserve_segments == 1;
     limits
 }

@@ -68,8 +68,33 @@ fn a_stated_history_applies_to_each_protocol() {
         [load("history_bytes = \"512MiB\""), load("history_revisions = 100"), small("history_bytes = \"512MiB\"")]
     {
         let limits = loaded.configuration.limits;
-        assert_eq!((limits.short_history_bytes, limits.total_history_bytes), (512 * MIB, u64::MAX));
+        assert!(limits.short_history_bytes == 512 * MIB && limits.total_history_bytes >= 8 * 512 * MIB);
+        assert_eq!(loaded.configuration.node_options().limits.young_history, Duration::ZERO);
     }
+}
+
+#[test]
+fn a_stated_history_takes_no_memory_for_a_protocol_that_is_not_served() {
+    let quota = |line: &str| {
+        let text = format!(
+            "ensemble = \"a\"\nmember = \"m1\"\ndata = \"data\"\n[limits]\nmemory_bytes = \"16GiB\"\n{line}\n\
+             [[members]]\nid = 1\nname = \"m1\"\npeer = \"127.0.0.1:1\"\nadmin = \"127.0.0.1:2\"\n{} = \"127.0.0.1:3\"\n",
+            FRONT_ENDS[0].name
+        );
+        parse("conclave.toml".as_ref(), &text).unwrap().configuration.limits.quota_hard_bytes
+    };
+    assert_eq!(quota("history_bytes = \"512MiB\""), quota(""));
+}
+
+#[test]
+fn history_and_snapshots_follow_the_data_unless_a_key_fixes_them() {
+    let limits = load("").configuration.node_options().limits;
+    assert!(limits.snapshots_follow_state && limits.young_history == YOUNG_HISTORY && limits.machine_bytes.is_some());
+
+    let fixed = small("snapshot_log_bytes = \"256MiB\"").configuration;
+    let limits = fixed.node_options().limits;
+    assert!(!limits.snapshots_follow_state && limits.machine_bytes.is_none());
+    assert!(common(&fixed).contains_key(SNAPSHOT_LOG_BYTES), "a new member gets the key, although it has its default");
 }
 
 #[test]

@@ -63,6 +63,34 @@ fn appends_on_a_full_disk_succeed_until_the_reserve_is_used_up() {
 }
 
 #[test]
+fn the_log_stays_within_the_limit_of_its_files_on_a_large_disk() {
+    let storage = MemoryStorage::new();
+    let (mut log, _) = open(&storage);
+    let limit = 5 * options().segment_size;
+    log.limit_files(limit).unwrap();
+    append_until(&mut log, 0);
+    assert_eq!(used(&storage), limit);
+    assert!(log.shortage().unwrap().failure.to_string().contains("kept for the next snapshot"));
+
+    log.limit_files(2 * limit).unwrap();
+    log.replenish().unwrap();
+    assert!(log.shortage().is_none());
+}
+
+#[test]
+fn a_restart_does_not_take_a_new_reserve_from_the_space_to_keep_free() {
+    let storage = MemoryStorage::new();
+    let (mut log, _) = open(&storage);
+    leave_room(&storage, 0);
+    append_until(&mut log, 0);
+    drop(log);
+
+    leave_room(&storage, 3);
+    let (log, ..) = Log::open(storage, LogOptions { keep_free: 2 * options().segment_size, ..options() }).unwrap();
+    assert_eq!(log.shortage().unwrap().left, 1);
+}
+
+#[test]
 fn the_shortage_is_over_when_the_reserve_is_whole_again() {
     let storage = MemoryStorage::new();
     let (mut log, _) = open(&storage);

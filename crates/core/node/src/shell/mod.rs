@@ -73,7 +73,7 @@ use member::release::{NEWEST_VERSION, Release};
 use member::{Event, Member, Published};
 
 /// How long a stopping leader waits for another to take over.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a stopping member waits for each of its threads.
 const THREAD_END_TIMEOUT: Duration = Duration::from_secs(5);
@@ -293,8 +293,8 @@ impl Running {
         self.threads.insert(0, thread);
     }
 
-    /// Stops the member: transfers its leadership, fails the waiting requests, and joins its threads.
-    pub async fn stop(mut self) {
+    /// Transfers this member's leadership, and waits for the successor.
+    pub async fn hand_over(&self) {
         let mut status = self.handle.status_changes();
         let could_hand_over = |now: &Arc<Status>| {
             let successor = now.members.iter().any(|member| member.id != now.id && member.voter && member.connected);
@@ -305,6 +305,11 @@ impl Running {
             // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
             let _ = timeout(HAND_OVER_TIMEOUT, status.wait_for(|status| !could_hand_over(status))).await;
         }
+    }
+
+    /// Stops the member: transfers its leadership, fails the waiting requests, and joins its threads.
+    pub async fn stop(mut self) {
+        self.hand_over().await;
         drop(self.event_loop);
         drop(self.scrubs);
         self.threads.extend(self.store.close());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use member::{Member, Published};
@@ -10,6 +11,7 @@ use raft::Recovered;
 use state::State;
 use test_kit::eventually;
 use test_kit::notes::{NOTES, protocols, small_limits};
+use tokio::time::timeout;
 
 use crate::diary;
 use crate::handle::{Handle, Shared};
@@ -61,6 +63,25 @@ fn neither_channel_shows_an_older_status_than_the_other_one_has_shown() {
     let terms = channels.iter().cycle().map(|channel| channel.borrow().term);
     assert!(terms.take_while(|_| !publisher.is_finished()).is_sorted());
     publisher.join().unwrap();
+}
+
+#[tokio::test]
+async fn a_read_waits_for_an_election_but_not_for_a_lost_quorum() {
+    let folder = tempfile::tempdir().unwrap();
+    let handle = Handle::new(shared(folder.path()));
+    let show = |leader| handle.shared().publish_status(Status { leader, ..(*handle.status()).clone() });
+    let gives_up_at_once =
+        async |patience| timeout(Duration::ZERO, handle.until_leaderless_for(patience)).await.is_ok();
+    let hour = Duration::from_secs(3600);
+    assert!(gives_up_at_once(hour).await, "this member has had no leader yet");
+
+    show(Some(NodeId(2)));
+    show(None);
+    assert!(!gives_up_at_once(hour).await);
+    assert!(gives_up_at_once(Duration::ZERO).await);
+
+    show(Some(NodeId(3)));
+    assert!(!gives_up_at_once(Duration::ZERO).await);
 }
 
 #[test]

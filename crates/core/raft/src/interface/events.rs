@@ -97,7 +97,7 @@ pub enum Trigger {
 pub enum TransferCause {
     /// The driver requested the transfer.
     Asked,
-    /// The leader's disk did not finish a write within an election timeout.
+    /// The leader's disk has stalled.
     DiskStalled,
     /// The successor has the higher priority, and has been healthy and caught up for a while.
     Preferred,
@@ -185,7 +185,7 @@ pub enum RaftEvent {
         /// The reason for the failure.
         because: RaftRefusal,
     },
-    /// The leader's disk did not finish a write within an election timeout, and no voter can take over.
+    /// The leader's disk has stalled, and no voter can take over.
     DiskStalled,
     /// A membership is in force here (appended, not yet committed).
     MembershipAppended {
@@ -305,7 +305,7 @@ impl Display for TransferCause {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Asked => "asked for",
-            Self::DiskStalled => "slow disk: a write exceeded the election timeout",
+            Self::DiskStalled => "slow disk: the log finishes no write",
             Self::Preferred => "the new leader has a higher priority",
             Self::Removed => "it is no longer a voter",
         })
@@ -377,9 +377,7 @@ impl Display for RaftEvent {
             Self::TransferFailed { to, why, because } => {
                 write!(f, "could not hand over to {to} ({why}): {because}")
             }
-            Self::DiskStalled => {
-                f.write_str("slow disk: a write exceeded the election timeout, and no other voter can take over")
-            }
+            Self::DiskStalled => f.write_str("slow disk: the log finishes no write, and no other voter can take over"),
             Self::MembershipAppended { index, membership } => {
                 write!(f, "the membership of entry {index} is in force: {membership}")
             }

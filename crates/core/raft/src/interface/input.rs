@@ -41,6 +41,11 @@ pub enum Input<P> {
     Unfit(NodeId, bool),
     /// The leader's entries reach no majority, although its heartbeats do. The leader steps down.
     ReplicationStalled,
+    /// The leader's disk has finished no write for too long. The leader hands over, if a voter is caught up.
+    DiskStalled,
+    /// Whether the leader's driver has begun work that needs further entries. A transfer waits for that work, and the
+    /// leader accepts proposals meanwhile.
+    Unfinished(bool),
     /// Discard the entries that this durable snapshot covers, in memory and on the disk. Ignored beyond the applied
     /// index.
     Compact(SnapshotMeta),

@@ -2,7 +2,6 @@
 //!
 //! A *round* lasts one minimum election timeout. At its end:
 //! - The leader steps down if no majority responded during the round.
-//! - If one disk write was pending for the whole round, the leader transfers leadership to a caught-up voter.
 //! - The leader transfers leadership to a voter of higher priority that was healthy for enough rounds. The count
 //!   restarts after a failed transfer, so leadership does not flap.
 
@@ -25,7 +24,6 @@ impl<P: Payload> Raft<P> {
             leader.peers.values_mut().for_each(|peer| peer.end_round(last));
         }
         self.age_transfer();
-        self.check_disk();
         self.promote_learners();
         self.transfer_to_preferred();
     }
@@ -55,10 +53,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    fn check_disk(&mut self) {
-        if !self.storage.poll_stall() {
-            return;
-        }
+    /// Hands over because this leader's disk has stalled. Only the driver knows for how long.
+    pub(super) fn disk_stalled(&mut self) {
         let RoleState::Leader(Leader { peers, transfer: None, .. }) = &self.role_state else {
             return;
         };

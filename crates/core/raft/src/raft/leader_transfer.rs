@@ -1,7 +1,8 @@
 //! Leadership transfer with TimeoutNow (thesis §3.10): on request, to a preferred member, or after a disk stall.
 //!
-//! The leader stops accepting proposals, waits until the successor has the whole log, and sends it TimeoutNow. If the
-//! successor has not taken over after a full election timeout, the leader resumes.
+//! The leader lets its driver finish the work that it has begun, and then stops accepting proposals. It sends
+//! TimeoutNow when its whole log is committed and the successor has it, so no proposal is left with an open outcome.
+//! If the successor has not taken over after a full election timeout, the leader resumes.
 //!
 //! The leader may first learn of the later term from a third member. It then steps down without knowing the outcome,
 //! and keeps the transfer as an *offer*. The next leader's first message resolves the offer, or it times out.
@@ -49,6 +50,14 @@ impl<P: Payload> Raft<P> {
         }
     }
 
+    /// Records whether the driver has unfinished work, for which a transfer waits.
+    pub(super) fn set_unfinished(&mut self, has_unfinished_work: bool) {
+        if let Some(leader) = self.role_state.leading() {
+            leader.has_unfinished_work = has_unfinished_work;
+            self.push_transfer();
+        }
+    }
+
     fn is_reachable_voter(&self, id: NodeId) -> bool {
         let RoleState::Leader(leader) = &self.role_state else {
             return false;
@@ -73,7 +82,7 @@ impl<P: Payload> Raft<P> {
             .map(|(&id, _)| id)
     }
 
-    /// Starts a transfer. Proposals are refused until it ends.
+    /// Starts a transfer.
     pub(super) fn start_transfer(&mut self, to: NodeId, why: TransferCause, tag: Option<Tag>) {
         let Some(leader) = self.role_state.leading() else { return };
         leader.transfer = Some(Transfer { to, why, tag, timeout_now_sent: false, late: false });
@@ -81,18 +90,21 @@ impl<P: Payload> Raft<P> {
         self.push_transfer();
     }
 
-    /// Sends TimeoutNow once the successor has the whole log.
+    /// Sends TimeoutNow once the successor has the whole log. A planned transfer also waits for the commit of that log.
     pub(super) fn push_transfer(&mut self) {
         let last = self.storage.log().last().index;
-        let Some(Leader { transfer: Some(transfer), peers, .. }) = self.role_state.leading() else {
+        let is_committed = self.storage.commit() == last;
+        let Some(leader) = self.role_state.leading() else { return };
+        let Some(transfer) = leader.due_transfer() else { return };
+        let to = transfer.to;
+
+        let is_caught_up = leader.peers.get(&to).is_some_and(|peer| peer.matched() == last);
+        if transfer.timeout_now_sent || !is_caught_up || (transfer.is_planned() && !is_committed) {
             return;
-        };
-        let ready = peers.get(&transfer.to).is_some_and(|peer| peer.matched() == last);
-        if ready && !transfer.timeout_now_sent {
-            transfer.timeout_now_sent = true;
-            let to = transfer.to;
-            self.send(to, Message::TimeoutNow);
         }
+
+        leader.transfer = Some(Transfer { timeout_now_sent: true, ..*transfer });
+        self.send(to, Message::TimeoutNow);
     }
 
     /// Repeats TimeoutNow at a heartbeat, in case it was lost.

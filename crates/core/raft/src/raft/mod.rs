@@ -119,6 +119,8 @@ impl<P: Payload> Raft<P> {
             Input::TransferLeader(tag, to) => self.transfer(tag, to),
             Input::Unfit(peer, unfit) => self.set_unfit(peer, unfit),
             Input::ReplicationStalled => self.replication_stalled(),
+            Input::DiskStalled => self.disk_stalled(),
+            Input::Unfinished(has_unfinished_work) => self.set_unfinished(has_unfinished_work),
             Input::Compact(meta) => self.storage.compact(meta.last.index),
             Input::Evict(index) => self.forget(index),
             Input::Fetched(fetch, entries) => self.fetched(&fetch, &entries),
@@ -217,7 +219,10 @@ impl<P: Payload> Raft<P> {
         match &self.role_state {
             RoleState::Follower(_) | RoleState::PreCandidate(_) => {}
             RoleState::Candidate(_) => self.own_vote_written(),
-            RoleState::Leader(_) => self.advance_commit(),
+            RoleState::Leader(_) => {
+                self.advance_commit();
+                self.push_transfer();
+            }
         }
     }
 

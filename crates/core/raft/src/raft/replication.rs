@@ -45,6 +45,7 @@ impl<P: Payload> Raft<P> {
             peers: BTreeMap::new(),
             reads: ReadIndexQueue::default(),
             transfer: None,
+            has_unfinished_work: false,
             uncommitted_weight: uncommitted.map(Entry::weight).sum(),
         };
         self.set_role(RoleState::Leader(leader), cause);
@@ -96,7 +97,7 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(leader) = &self.role_state else {
             return Err(RaftRefusal::NotLeader { hint: self.leader() });
         };
-        if let Some(to) = leader.transfer.as_ref().map(|transfer| transfer.to) {
+        if let Some(to) = leader.due_transfer().map(|transfer| transfer.to) {
             return Err(RaftRefusal::Transferring { to });
         }
         let waiting = leader.uncommitted_weight;

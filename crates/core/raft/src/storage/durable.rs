@@ -24,8 +24,6 @@ pub(crate) struct Durable {
     issued: Ticket,
     /// The newest ticket given out for a write that changed the log, and not only the ballot.
     issued_for_log: Ticket,
-    /// The oldest pending write at the last call of `poll_stall`.
-    suspect: Option<Ticket>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -39,7 +37,7 @@ impl Durable {
     /// Starts with the ballot and the last index that recovery found.
     pub(super) fn restore(ballot: Ballot, last: Index) -> Self {
         let none = Ticket::NONE;
-        Self { ballot, to: last, pending: VecDeque::new(), issued: none, issued_for_log: none, suspect: None }
+        Self { ballot, to: last, pending: VecDeque::new(), issued: none, issued_for_log: none }
     }
 
     /// The ballot on disk.
@@ -97,21 +95,12 @@ impl Durable {
         }
     }
 
-    /// Returns whether the oldest pending write was already pending at the previous call.
-    pub(super) fn poll_stall(&mut self) -> bool {
-        let oldest = self.pending.front().map(|pending| pending.ticket);
-        let stalled = oldest.is_some() && oldest == self.suspect;
-        self.suspect = oldest;
-        stalled
-    }
-
     /// Subtracts `done`, the newest finished write, from all tickets, so that equivalent states compare equal.
     #[cfg(any(test, feature = "testing"))]
     pub(super) fn renumber(&mut self, done: Ticket) {
         let since = |ticket: Ticket| Ticket(ticket.0.saturating_sub(done.0));
         self.issued = since(self.issued);
         self.issued_for_log = since(self.issued_for_log);
-        self.suspect = self.suspect.map(since).filter(|suspect| *suspect > Ticket::NONE);
         for pending in &mut self.pending {
             pending.ticket = since(pending.ticket);
         }

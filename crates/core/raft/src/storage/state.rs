@@ -212,11 +212,6 @@ impl<P: Payload> Storage<P> {
         self.durable.written(ticket);
     }
 
-    /// Returns whether the oldest pending write was already pending at the previous call.
-    pub(crate) fn poll_stall(&mut self) -> bool {
-        self.durable.poll_stall()
-    }
-
     /// Subtracts `done`, the newest finished write, from all tickets, so that equivalent states compare equal.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn renumber(&mut self, done: Ticket) {

@@ -49,6 +49,12 @@ enum Verb {
     Unfit { peer: u64, by: Vec<u64> },
     /// The other members mark the first one as fit again. `fit 2 1`
     Fit { peer: u64, by: Vec<u64> },
+    /// The driver reports that this member's disk has stalled. `disk_stalled 1`
+    DiskStalled(u64),
+    /// The driver of this member begins work that needs further entries. `unfinished 1`
+    Unfinished(u64),
+    /// The driver of this member has finished that work. `finished 1`
+    Finished(u64),
     /// Runs an election that this member wins. `elect 1`
     Elect(u64),
     /// Proposes these payloads on one member, and then drains it once. `propose 1 x y`
@@ -399,6 +405,9 @@ impl goldenscript::Runner for Script {
             Verb::Connected { peer, by } => self.each(by, &Input::Connected(NodeId(*peer))),
             Verb::Unfit { peer, by } => self.each(by, &Input::Unfit(NodeId(*peer), true)),
             Verb::Fit { peer, by } => self.each(by, &Input::Unfit(NodeId(*peer), false)),
+            Verb::DiskStalled(id) => self.input(*id, Input::DiskStalled),
+            Verb::Unfinished(id) => self.input(*id, Input::Unfinished(true)),
+            Verb::Finished(id) => self.input(*id, Input::Unfinished(false)),
             Verb::Elect(id) => self.elect(*id),
             Verb::Propose { at, payloads } => self.propose(*at, payloads),
             Verb::Read { at, count } => self.read(*at, count.unwrap_or(1)),

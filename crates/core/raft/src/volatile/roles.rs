@@ -64,6 +64,8 @@ pub(crate) struct Leader {
     pub(crate) reads: ReadIndexQueue,
     /// The leadership transfer in progress.
     pub(crate) transfer: Option<Transfer>,
+    /// See [`Input::Unfinished`](crate::Input::Unfinished).
+    pub(crate) has_unfinished_work: bool,
     /// The bytes of all entries in memory after the commit index.
     pub(crate) uncommitted_weight: usize,
 }
@@ -81,6 +83,20 @@ pub(crate) struct Transfer {
     pub(crate) timeout_now_sent: bool,
     /// Whether the election timer has fired once. The second time aborts the transfer.
     pub(crate) late: bool,
+}
+
+impl Transfer {
+    /// Whether the leader first finishes and commits its work. With a stalled disk, that commit may never come.
+    pub(crate) fn is_planned(&self) -> bool {
+        self.why != TransferCause::DiskStalled
+    }
+}
+
+impl Leader {
+    /// The transfer in progress, unless it still waits for the driver's work. The leader then accepts no proposal.
+    pub(crate) fn due_transfer(&self) -> Option<&Transfer> {
+        self.transfer.as_ref().filter(|transfer| !(self.has_unfinished_work && transfer.is_planned()))
+    }
 }
 
 impl RoleState {

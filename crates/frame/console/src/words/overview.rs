@@ -73,6 +73,9 @@ super::words! {
     state_replaced(members): "A diverged state was replaced on {members}.", "{members} 上不一致的数据已被替换。";
     STATE_REPLACED_ADVICE: "Check snapshots/diverged.aside for lost writes, and test the machine's memory. Then remove that file.",
         "请检查 snapshots/diverged.aside 中是否有丢失的写入，并检测该机器的内存，然后删除该文件。";
+    short_history(leader): "The leader {leader} has compacted history of the last five minutes.", "领导者 {leader} 已压缩最近五分钟内的历史。";
+    SHORT_HISTORY_ADVICE: "Give all members more memory or a larger disk, or set limits.history_bytes to accept a shorter history.",
+        "请为所有节点增加内存或扩大磁盘，或者设置 limits.history_bytes 以接受较短的历史。";
     refused_folders(members):
         "Peers know these members with another data folder, and refuse them: {members}.",
         "以下节点的数据目录与其他节点的记录不符，已被拒绝：{members}。";

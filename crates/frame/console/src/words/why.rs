@@ -108,7 +108,7 @@ super::words! {
     LATER_TERM: "another member has a later term", "其他节点的任期更高";
     lost_quorum(voters): "it lost the quorum (voters in contact: {voters})", "失去多数派（只能联系到 {voters} 个投票节点）";
     TRANSFER_REQUESTED: "the transfer was requested", "收到了移交请求";
-    SLOW_DISK: "slow disk: a write exceeded the election timeout", "磁盘过慢，一次写入超过了选举超时";
+    SLOW_DISK: "slow disk: the log finishes no write", "磁盘过慢，日志无法完成写入";
     HIGHER_PRIORITY: "the new leader has a higher priority", "新领导者的优先级更高";
     NO_LONGER_VOTER: "the old leader is no longer a voter", "原领导者不再是投票节点";
     REMOVED: "it was removed from the cluster", "已被移出集群";

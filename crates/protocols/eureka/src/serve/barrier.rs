@@ -40,9 +40,9 @@ pub(super) struct Barrier {
 }
 
 impl Barrier {
-    /// Whether the member's view now has every write that was acknowledged before this call. Without a leader it does not wait.
+    /// Whether the member's view now has every write that was acknowledged before this call. Without a quorum it does not wait.
     pub(super) async fn confirm(&self, member: &Handle) -> bool {
-        member.status().leader.is_some() && self.share(Instant::now(), || Box::pin(ask_leader(member))).await
+        self.share(Instant::now(), || Box::pin(ask_leader(member))).await
     }
 
     async fn share<F: Future<Output = bool>>(&self, arrived: Instant, round: impl FnOnce() -> F) -> bool {
@@ -68,13 +68,7 @@ impl Barrier {
 }
 
 async fn ask_leader(member: &Handle) -> bool {
-    let mut leadership = member.leadership_changes();
-    let loss = async { leadership.wait_for(|status| status.leader.is_none()).await.is_ok() };
-    tokio::select! {
-        biased;
-        view = member.barrier() => view.is_ok(),
-        _ = loss => false,
-    }
+    member.barrier_unless_leaderless().await.is_some()
 }
 
 #[cfg(test)]

@@ -34,14 +34,7 @@ impl Shared {
     /// The newest state while there is a quorum. Otherwise the last one, because the servers still work.
     pub(super) async fn snapshot<'a>(&'a self, client: &'a Client) -> Snapshot<'a> {
         let member = &client.member;
-        let mut leadership = self.member.leadership_changes();
-        let has_no_leader = async { leadership.wait_for(|status| status.leader.is_none()).await.is_ok() };
-        let barrier = async { timeout(self.settings.read_timeout, member.barrier()).await };
-        let confirmed = tokio::select! {
-            biased;
-            _ = has_no_leader => None,
-            answer = barrier => answer.ok().and_then(Result::ok),
-        };
+        let confirmed = timeout(self.settings.read_timeout, member.barrier_unless_leaderless()).await.ok().flatten();
         let is_confirmed = confirmed.is_some();
         if !is_confirmed {
             self.stale_reads.fetch_add(1, Ordering::Relaxed);

@@ -108,6 +108,7 @@ fn an_entry_without_an_intact_copy_is_named_and_all_folders_give_the_entries_bef
     admin::ask_until(&first.admin, "the size", |status| status["disk"]["set_aside_bytes"].as_u64() > Some(0)).unwrap();
     ALL.into_iter().for_each(|name| ensemble.kill(name).unwrap());
     assert!(well(&["log", "dump", "--data", text(&first.data)]).contains(&keys[3]));
+    assert!(well(&["log", "dump", "--json", "--data", text(&first.data)]).contains(&value_of(&keys[3])));
 
     let others = [&second, &third].map(|member| ["--survivor", text(&member.data)]).concat();
     let told = well(&[&["member", "recover-majority", "--yes", "--config", text(&first.config)], &others[..]].concat());
@@ -174,6 +175,26 @@ fn damage_in_the_newest_log_file_is_found_and_removed_while_the_member_runs() {
     admin::ask_until(&member.admin, "the repair", |status| status["scrub"]["healed"] == 1).unwrap();
     well(&["log", "verify", "--data", text(&member.data)]);
     assert!(!file.exists() && has(member, "early"));
+}
+
+#[test]
+fn a_running_member_replaces_its_deleted_log_file_and_its_deleted_snapshot() {
+    let mut ensemble =
+        Ensemble::start_with(1, &[&SMALL_SEGMENTS[..], &["limits.scrub_interval=200ms"]].concat()).unwrap();
+    let member = ensemble.member("m1").clone();
+    put(&member, "early");
+    fs::remove_file(places(&member, "early", ".segment").remove(0).0).unwrap();
+    admin::ask_until(&member.admin, "the repair", |status| status["scrub"]["healed"] == 1).unwrap();
+
+    put(&member, "late");
+    let snapshots = || files(&member, "snapshots", "snapshot-");
+    snapshots().into_iter().for_each(|file| fs::remove_file(file).unwrap());
+    admin::ask_until(&member.admin, "the finding", |status| status["scrub"]["found"].as_u64() > Some(1)).unwrap();
+    wait_until("a new snapshot", || !snapshots().is_empty());
+
+    ensemble.kill("m1").unwrap();
+    ensemble.restart("m1").unwrap();
+    assert!(has(&member, "early") && has(&member, "late"));
 }
 
 /// Starts m2 from an old copy, so that m2 and m3 forget two keys. m1 has them, and is stopped.
@@ -320,6 +341,7 @@ fn recovery_counts_no_emptied_folder_as_a_voter_and_takes_one_with_a_damaged_ide
     let preview = preview_recovery(&first, &emptied);
     assert!(preview.contains("Missing voters: 2 of 3") && preview.contains("no folder continues"), "{preview}");
     fs::write(third.data.join("log/identity"), "damaged").unwrap();
+    assert!(!conclave(&["log", "verify", "--data", text(&third.data)]).success);
     let preview = preview_recovery(&first, &third);
     assert!(
         preview.contains("`log/identity` is missing or damaged") && !preview.contains("no folder continues"),

@@ -99,7 +99,7 @@ fn a_leader_whose_disk_hangs_hands_over_and_says_so() {
     });
     let successor = ensemble.leader_other_than(&other.name, &leader).unwrap();
     drop(tracer);
-    let expected = [&format!("{successor} leads since "), "slow disk: a write exceeded the election timeout"];
+    let expected = [&format!("{successor} leads since "), "slow disk: the log finishes no write"];
     wait_for_words("why", || story(&ensemble.data()).0, &expected);
 }
 

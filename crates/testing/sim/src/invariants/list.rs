@@ -97,6 +97,10 @@ invariants! {
     RequestsGetAtMostOneReply = "requests get at most one reply",
     /// Every request gets a reply in time.
     RequestsGetRepliesInTime = "requests get replies in time",
+    /// While all members run, no request fails for a hand-over, or for a stall or pause of up to three seconds.
+    OrdinaryDaysFailNoRequest = "ordinary days fail no request",
+    /// A stall of the leader's disk of up to two seconds causes no election, and neither does a pause of 700 ms.
+    LeadersStayWhileTheyServe = "leaders stay while they serve",
     /// A membership change that is acknowledged to an operator is committed.
     AcknowledgedMembershipChangesAreCommitted = "acknowledged membership changes are committed",
     /// A removed member's data folder never rejoins, even if a new member reuses its ID.

@@ -8,7 +8,6 @@ use std::time::Duration;
 use node::join::JoinAnswer;
 use node::{
     Answer, Event, Limits, Member, MemberAddress, MemberEffects, MemberRole, NodeId, Now, Options, Peers, Protocol,
-    Timing,
 };
 
 use super::{REPLACE_AFTER, Verdict, World};
@@ -90,7 +89,7 @@ impl Pod {
             listen_peer: None,
             encryption: None,
             data: PathBuf::new(),
-            timing: Timing::default(),
+            timing: crate::plan::SHORT_TIMING,
             limits: limits(),
         }
     }

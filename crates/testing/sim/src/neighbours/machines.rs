@@ -7,7 +7,7 @@ use std::time::Duration;
 use member::release::{NEWEST_VERSION, Release};
 use node::{
     Answer, Event, Failure, Lane, Limits, Member, MemberAddress, MemberOptions, MemberRole, NodeId, Now, PeerMessage,
-    Protocol, Timing,
+    Protocol,
 };
 use state::{State, Work};
 
@@ -78,7 +78,7 @@ impl Machines {
                 id,
                 members: MEMBERS.map(address).into(),
                 join: false,
-                timing: Timing::default(),
+                timing: crate::plan::SHORT_TIMING,
                 limits: limits(isolation),
                 archives: false,
                 peer_version: NEWEST_VERSION,

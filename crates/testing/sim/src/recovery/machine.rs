@@ -6,9 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backup::Beginning;
-use node::{
-    Event, LOG_FOLDER, Limits, Member, MemberAddress, MemberEffects, NodeId, Now, Options, Peers, Protocol, Timing,
-};
+use node::{Event, LOG_FOLDER, Limits, Member, MemberAddress, MemberEffects, NodeId, Now, Options, Peers, Protocol};
 
 use super::Verdict;
 use crate::disk::{Disk, Written};
@@ -110,7 +108,7 @@ impl Machine {
             listen_peer: None,
             encryption: None,
             data: PathBuf::new(),
-            timing: Timing::default(),
+            timing: crate::plan::SHORT_TIMING,
             limits: limits(),
         }
     }

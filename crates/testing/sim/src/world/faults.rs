@@ -358,7 +358,7 @@ impl World {
         }
     }
 
-    fn step_aside(&mut self) {
+    pub(super) fn step_aside(&mut self) {
         let id = self.hosts.leader_or_random_host(&mut self.scheduler, &self.observer);
         if self.hosts.host(id).post(Event::Resign) {
             self.hosts.wake(id, &mut self.scheduler);

@@ -13,8 +13,8 @@
 //! - [`clients`]: requests, leases and their history.
 //! - [`watchers`]: watches and their checks.
 //!
-//! Only this file and four others can change all parts: [`turns`] runs the members, [`faults`] injects faults,
-//! [`operators`] changes the membership, and [`settle`] checks liveness after the faults.
+//! Only this file and five others can change all parts: [`turns`] runs the members, [`faults`] and [`ordinary_day`]
+//! inject faults, [`operators`] changes the membership, and [`settle`] checks liveness after the faults.
 
 #![allow(clippy::too_many_arguments, reason = "a signature lists the other parts that the method reads or changes")]
 
@@ -24,6 +24,7 @@ mod faults;
 mod hosts;
 mod links;
 mod operators;
+mod ordinary_day;
 mod recorder;
 mod scheduler;
 mod settle;
@@ -35,6 +36,7 @@ mod watchers;
 use std::sync::Arc;
 
 use node::{NodeId, Protocol};
+use raft::Term;
 
 use self::action::Action;
 use self::clients::Clients;
@@ -78,6 +80,8 @@ pub struct World {
     watchers: Watchers,
     observer: Observer,
     recorder: Recorder,
+    /// On an ordinary day: the leader and its term, if the last event must not have ended them.
+    staying: Option<(NodeId, Term)>,
 }
 
 impl World {
@@ -88,7 +92,11 @@ impl World {
         let _ = take_check_counts();
         let mut rng = Rng::new(seed);
         let mut plan = Plan::draw(&mut rng, settings);
-        let hanging_reads = seed % 4 == 1 && plan.drill.is_none() && plan.sabotage.is_none();
+        let is_random = plan.drill.is_none() && plan.sabotage.is_none();
+        if seed % 8 == 7 && is_random {
+            plan = plan.for_ordinary_day(&mut rng);
+        }
+        let hanging_reads = seed % 4 == 1 && is_random;
         if hanging_reads {
             plan.limits.log_memory_bytes = rng.magnitude(64, 1 << 10);
             plan.limits.snapshot_log_bytes = rng.magnitude(2 << 10, 32 << 10);
@@ -112,6 +120,7 @@ impl World {
             watchers,
             observer: Observer::new(initial, Registers.tables()),
             recorder: Recorder::new(trace),
+            staying: None,
             protocols,
             plan,
         };
@@ -208,6 +217,7 @@ impl World {
             Action::Watcher(watcher) => watchers.watcher(watcher, scheduler, hosts, clients, observer, recorder)?,
             Action::Dispatch { id, incarnation } => hosts.dispatch(id, incarnation),
             Action::Replace(id) => self.replace(id),
+            Action::Fault if plan.is_ordinary_day => self.ordinary_event()?,
             Action::Fault => self.fault(),
             Action::FaultStep { epoch, fault_step } if epoch == scheduler.epoch() => self.fault_step(fault_step),
             Action::EndFault { epoch, undo } if epoch == scheduler.epoch() => self.end_fault(undo),

@@ -7,4 +7,5 @@ mod joining;
 mod neighbours;
 mod placement;
 mod recovery;
+mod small_disk;
 mod worlds;

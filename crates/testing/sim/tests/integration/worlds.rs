@@ -60,6 +60,18 @@ fn reads_of_the_log_outlast_their_entries_and_their_leader() {
     assert!(has_met_all, "no {missing:?}");
 }
 
+#[test]
+fn an_ordinary_day_fails_no_request() {
+    let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };
+    let reports =
+        [7, 15].map(|seed| run(seed, settings).unwrap_or_else(|violation| panic!("seed {seed}: {violation}")));
+    for event in
+        ["hand-overs", "stalls of the leader's disk", "short pauses of the leader", "long pauses of the leader"]
+    {
+        assert!(reports.iter().any(|report| report.coverage.of(&format!("ordinary {event}")) > 0), "no {event}");
+    }
+}
+
 /// Runs a seed with a minute of faults.
 fn passes(seed: u64) {
     let settings = Settings { duration: Some(60_000_000_000), ..Settings::default() };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::fair_queue::FairQueue;
-use super::request::{Flow, REQUEST_COST, Request, Requester, Source};
+use super::request::{Flow, REQUEST_COST, Request, Requester, Response, Source, not_leader};
 use crate::ProtocolId;
 
 /// The number of request timeouts for which a stream with a dropped request is remembered. The requester ends the
@@ -36,6 +36,8 @@ pub(in crate::member) struct Backlog {
     /// The virtual time at which the last served request started.
     now: u64,
     len: usize,
+    /// The number of requests with a decided step.
+    begun: usize,
     /// The total size of the waiting requests.
     bytes: usize,
     /// The streams with a dropped request. `forget` has their expiry times in nanoseconds, the earliest first.
@@ -93,6 +95,7 @@ impl Backlog {
         self.now = self.now.max(queue.served);
         queue.served = self.now + request.cost();
         self.len -= 1;
+        self.begun -= usize::from(request.is_begun());
         self.bytes -= request.bytes.len();
         let ended = !request.is_begun() && self.ended.contains(&request.source());
         Some(if ended { Next::Refuse(request.requester) } else { Next::Decide(request) })
@@ -128,15 +131,21 @@ impl Backlog {
         self.len == 0
     }
 
-    /// The requesters that may safely retry, because no step of their request was decided.
-    pub(in crate::member) fn into_requesters(self) -> impl Iterator<Item = Requester> {
+    /// Whether a request with a decided step waits for its next one.
+    pub(in crate::member) fn has_begun(&self) -> bool {
+        self.begun > 0
+    }
+
+    /// Declines all requests at the end of the leadership.
+    pub(in crate::member) fn decline_all(self) -> impl Iterator<Item = Response> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
-        requests.filter(|request| !request.is_begun()).map(|request| request.requester)
+        requests.map(|request| not_leader(request.requester, request.is_begun()))
     }
 
     /// Adds a request to the totals, and returns the queue of its protocol.
     fn add(&mut self, request: &Request) -> &mut FairQueue<Source, Request> {
         self.len += 1;
+        self.begun += usize::from(request.is_begun());
         self.bytes += request.bytes.len();
         &mut self.queue(request.protocol).requests
     }

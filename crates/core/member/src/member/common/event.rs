@@ -305,6 +305,8 @@ pub struct MemberEffects {
     pub write: Vec<Write<Batch>>,
     /// The newest entry that was committed in its own term, for [`crate::DurableMark`]. Nothing waits for that write.
     pub committed: Option<LogId>,
+    /// A new limit for all files of the log together. The rest of the disk is kept for the next snapshot.
+    pub log_files_bytes: Option<u64>,
     /// Read these entries from the log, away from the core thread. Report each read with [`Event::Fetched`].
     pub fetch: Vec<Fetch>,
     /// Write this state into a snapshot, and report with [`Event::SnapshotWritten`] or [`Event::SnapshotFailed`].

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use bytes::Bytes;
 use raft::NodeId;
 
-use crate::message::LeaderResponse;
+use crate::message::{Decline, LeaderResponse};
 use crate::{ProtocolId, StreamId};
 
 /// The member that sent a request, which may be the leader itself, and its number for that request.
@@ -17,6 +17,12 @@ pub(in crate::member) struct Requester {
 
 /// A response with its recipient.
 pub(in crate::member) type Response = (Requester, LeaderResponse);
+
+/// The response of a member that no longer leads. The requester retries with the next leader, unless the request
+/// `is_begun`: a step of it may have taken effect, so its outcome is unknown.
+pub(in crate::member) fn not_leader(requester: Requester, is_begun: bool) -> Response {
+    (requester, LeaderResponse::Declined(Decline::NotLeader).after_steps(is_begun))
+}
 
 /// The base cost of each request, in units of [`state::Work::cost`]. A connection is charged for a decision's work only
 /// if that work exceeds the base cost.

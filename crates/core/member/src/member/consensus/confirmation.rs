@@ -47,7 +47,7 @@ impl Confirmation {
         }
         let pacing = environment.options.pacing();
         let allowance = stalls.allowance_milliseconds(pacing).saturating_mul(crate::clock::MILLISECOND);
-        self.confirmed.saturating_add(pacing.election_max).saturating_add(allowance)
+        self.confirmed.saturating_add(pacing.election_min).saturating_add(allowance)
     }
 
     /// Counts a Raft message for the current round, if it is a follower's response in this leader's term.

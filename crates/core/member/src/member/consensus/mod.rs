@@ -109,9 +109,9 @@ impl Consensus {
         self.timers.observe(effects, now.nanoseconds);
     }
 
-    /// Records a drained soft state, and returns the previous one.
-    pub(super) fn replace_soft_state(&mut self, soft_state: SoftState) -> SoftState {
-        std::mem::replace(&mut self.soft_state, soft_state)
+    /// Records a drained soft state.
+    pub(super) fn set_soft_state(&mut self, soft_state: SoftState) {
+        self.soft_state = soft_state;
     }
 
     /// The time of the next timer event, in nanoseconds.

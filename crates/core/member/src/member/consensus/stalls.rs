@@ -2,8 +2,8 @@
 //!
 //! On an overloaded machine, a leader may be paused for longer than an election timeout. It is deposed, and soon its
 //! successor is paused as well. So each member measures two kinds of stall: its own late turns, and the silence of a
-//! leader whose connection stayed open. The allowance is the longest recent stall, up to a bound, and decays over time.
-//! It does not delay the election after a crash, because a broken connection starts that election.
+//! leader whose connection stayed open. The allowance is the longest recent stall, up to `timing.election_min`, and decays
+//! over time. It does not delay the election after a crash, because a broken connection starts that election.
 
 use raft::{NodeId, SoftState, TimerSettings, Timers};
 
@@ -13,8 +13,6 @@ use crate::{DiaryKind, Now};
 
 /// The allowance halves after this time, in nanoseconds.
 const HALF_LIFE: u64 = 60_000 * MILLISECOND;
-/// The largest allowance, as a multiple of `timing.election_max`.
-const ALLOWANCE_MAX: u64 = 3;
 /// Shorter delays are skipped early, because the check runs for every message. In nanoseconds.
 const STALL_MIN: u64 = 10 * MILLISECOND;
 /// The number of missed heartbeats that counts as a stall.
@@ -81,7 +79,7 @@ impl Stalls {
     fn allowance(&self, now: u64, timing: TimerSettings) -> u64 {
         let (longest, at) = self.longest;
         let halvings = u32::try_from(now.saturating_sub(at) / HALF_LIFE).unwrap_or(u32::MAX);
-        let left = longest.min(timing.election_max.saturating_mul(ALLOWANCE_MAX)).checked_shr(halvings).unwrap_or(0);
+        let left = longest.min(timing.election_min).checked_shr(halvings).unwrap_or(0);
         if left < timing.heartbeat { 0 } else { left }
     }
 
@@ -156,13 +154,13 @@ mod tests {
         let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing) / MILLISECOND;
         stalls.note(0, 2 * timing.heartbeat, timing);
         assert_eq!(allowance(&stalls, 0), 0, "two missed heartbeats are no stall");
-        stalls.note(0, 500 * MILLISECOND, timing);
+        stalls.note(0, 280 * MILLISECOND, timing);
         stalls.note(1, 200 * MILLISECOND, timing);
-        assert_eq!(allowance(&stalls, 2), 500);
-        assert_eq!(allowance(&stalls, HALF_LIFE), 250);
+        assert_eq!(allowance(&stalls, 2), 280);
+        assert_eq!(allowance(&stalls, HALF_LIFE), 140);
         assert_eq!(allowance(&stalls, 4 * HALF_LIFE), 0, "an allowance below one heartbeat is dropped");
         stalls.note(0, u64::MAX, timing);
-        assert_eq!(allowance(&stalls, 0), ALLOWANCE_MAX * timing.election_max / MILLISECOND);
+        assert_eq!(allowance(&stalls, 0), timing.election_min / MILLISECOND);
         assert_eq!(allowance(&stalls, u64::MAX), 0);
     }
 

@@ -43,7 +43,7 @@ use crate::member::reports::status::{counters, describe_stall, leader_in_reach, 
 use crate::member::requests::Requests;
 use crate::member::storage::Storage;
 use crate::release::Release;
-use crate::{Batch, MemberOptions, Now, Protocol, Protocols, Status};
+use crate::{Batch, Finding, FindingKind, MemberOptions, Now, Protocol, Protocols, Status};
 
 /// One member of an ensemble.
 pub struct Member {
@@ -82,8 +82,7 @@ impl Member {
         let storage = Storage::restore(&options, &recovered, &state);
         let repair = Repair::new(&recovered);
         let consensus = Consensus::restore(&options, recovered, now, random.next());
-        // Request numbers from before a restart must not repeat, because responses to them may still arrive.
-        let first_number = random.next() >> 1;
+        let first_number = random.next();
         let connections = Connections::new(Release::own(&protocols, options.peer_version));
         let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
         Member {
@@ -160,6 +159,12 @@ impl Member {
         let serves = reaches_leader && !storage.catch_up.is_far_behind(machine, self.leader.is_active());
         let refusing = cluster.joining.refusing_peers(consensus, connections, machine, &cluster.state);
         let is_disk_stalled = |id| self.progress.is_disk_stalled(environment, consensus, id);
+        let mut findings = self.progress.findings(environment, consensus, refusing);
+        let is_history_short =
+            |leading: &LeaderState| leading.is_history_short(&environment.options.limits, environment.clock.awake());
+        if self.leader.active().is_some_and(is_history_short) {
+            findings.push(Finding { member: environment.options.id, kind: FindingKind::ShortHistory });
+        }
         let expired = self.leader.work().iter().map(|(id, work)| (*id, work.expired));
         Status {
             id: environment.options.id,
@@ -197,7 +202,7 @@ impl Member {
                 cluster.obstacle(environment, consensus, connections, machine)
             },
             stall: describe_stall(environment, consensus, &self.progress, diverged),
-            findings: self.progress.findings(environment, consensus, refusing),
+            findings,
             can_read: serves,
             can_commit: serves && storage.space.disks_can_commit(environment, consensus, is_disk_stalled),
             expired: expired.filter(|(_, leases)| *leases > 0).collect(),

@@ -4,7 +4,6 @@ use raft::{Body, Committed, Entry, Index, LogId, Membership, RaftRefusal, Role, 
 
 use super::Member;
 use crate::member::health::fitness::judge_peers;
-use crate::message::{Decline, LeaderResponse};
 use crate::{Batch, Now};
 
 impl Member {
@@ -19,13 +18,16 @@ impl Member {
             self.soft_state_changed(now, soft_state);
         }
         for committed in effects.apply {
+            let id = LogId::new(committed.term, committed.index);
             self.apply(now, committed.index, &committed.body);
+            let responses = self.leader.settle(id);
+            self.respond_from(now, responses);
+            self.requests.forwarder.entry_applied(id, matches!(committed.body, Body::Command(_)));
             if self.environment.options.archives {
                 let entry = Entry { term: committed.term, body: committed.body.clone() };
                 self.environment.effects.applied.push((committed.index.0, entry));
             }
             self.cluster.changes.settled_by(&self.consensus, &committed);
-            let id = LogId::new(committed.term, committed.index);
             self.consensus.note_commit(&mut self.environment, id, self.cluster.state.level());
         }
         self.start_leading(now);
@@ -93,18 +95,17 @@ impl Member {
             != (self.consensus.soft_state().term, self.consensus.soft_state().leader);
         let led = (self.consensus.soft_state().role == Role::Leader).then_some(self.consensus.soft_state().term);
         let lost_leadership = led.is_some_and(|term| soft_state.role != Role::Leader || soft_state.term != term);
-        let former = self.consensus.replace_soft_state(soft_state);
+        self.consensus.set_soft_state(soft_state);
         if lost_leadership {
             self.cluster.leadership_ended();
             let mut responses = self.leader.end_warm_up();
-            let waited = self.cluster.upgrade.leadership_ended().into_requesters();
-            responses.extend(waited.map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))));
+            responses.extend(self.cluster.upgrade.leadership_ended().decline_all());
             responses.extend(self.leader.resign(&mut self.environment));
             self.respond_from(now, responses);
         }
         if leader_changed {
             self.progress.restart_progress(&self.environment, &self.consensus);
-            self.requests.mark_requests_in_doubt(&mut self.environment, &self.connections, now, &former);
+            self.requests.forwarder.leader_changed();
             if let Some(leader) = self.consensus.soft_state().leader {
                 self.requests.forwarder.led_by(leader);
             }

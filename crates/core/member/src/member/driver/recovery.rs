@@ -85,9 +85,7 @@ impl Member {
             return state;
         }
         let before = self.machine.replace(&mut self.lease_ages, state);
-        self.machine.jump_to(last);
-        self.membership_applied(now, &meta.membership);
-        self.storage.snapshots.replaced_by(meta);
+        self.skip_to(now, meta);
         self.requests.forwarder.applied(last.0);
         before
     }
@@ -102,10 +100,20 @@ impl Member {
         if !self.consensus.install_snapshot(meta) {
             return Some(state);
         }
-        self.machine.jump_to(last);
-        self.membership_applied(now, &meta.membership);
-        self.storage.snapshots.replaced_by(meta.clone());
+        self.skip_to(now, meta.clone());
         Some(self.replace_state(now, last, state))
+    }
+
+    /// Continues after an installed snapshot. It does not show which requests took effect in the entries that it covers.
+    fn skip_to(&mut self, now: Now, meta: SnapshotMeta) {
+        self.machine.jump_to(meta.last.index);
+        self.membership_applied(now, &meta.membership);
+
+        let responses = self.leader.abandon_unsettled(meta.last.index);
+        self.respond_from(now, responses);
+        self.requests.forwarder.snapshot_installed(meta.last);
+
+        self.storage.snapshots.replaced_by(meta);
     }
 
     pub(super) fn handle_digest(&mut self, now: Now, claim: Claim) {
@@ -203,8 +211,14 @@ impl Member {
             self.cluster.leadership_ended();
             let responses = self.leader.resign(&mut self.environment);
             self.respond_from(now, responses);
+            // Raft still leads, and its transfer must not wait for the abandoned requests.
+            self.leader.report_unfinished_work(&mut self.consensus);
             self.start_leading(now);
         }
+
+        // These replies may come from the wrong state.
+        let responses = self.leader.abandon_unsettled(Index(u64::MAX));
+        self.respond_from(now, responses);
     }
 
     /// Replays the log on a received state, and installs that state once it has caught up.

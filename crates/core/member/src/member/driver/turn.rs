@@ -100,7 +100,7 @@ impl Member {
     fn forward_to_leader(&mut self, now: Now) {
         let Some(leader) = self.requests.due_leader(&self.consensus, now) else { return };
         if self.leader.is_active() {
-            for (number, leader_request, is_urgent) in self.requests.take_local() {
+            for (number, leader_request, is_urgent) in self.requests.take_local(&self.consensus) {
                 self.handle_leader_request(
                     now,
                     Requester { member: self.environment.options.id, number },
@@ -197,7 +197,7 @@ impl Member {
         }
         self.check_level(now);
         let Some(leading) = self.leader.active_mut() else { return };
-        leading.throttle(self.consensus.is_disk_behind(&self.environment));
+        leading.throttle(self.consensus.is_disk_behind(&self.environment) || self.storage.holds_writes_back());
         // The first requests of a new ensemble wait for its feature level. Before that, protocols cannot record their
         // decisions in their decision tables.
         let may_decide = self.cluster.state.ensemble_id() != 0;
@@ -213,6 +213,7 @@ impl Member {
                 break;
             }
         }
+        self.leader.report_unfinished_work(&mut self.consensus);
         let declined =
             self.leader.finish_turn(&mut self.environment, &self.consensus, &self.connections, now, may_decide);
         self.respond_from(now, declined);
@@ -257,6 +258,7 @@ impl Member {
             now,
         );
         work(&mut self.leader, &mut context);
+        self.leader.report_unfinished_work(consensus);
     }
 
     /// Publishes the committed state if it has advanced or released memory. That memory is freed only when readers drop

@@ -1,8 +1,8 @@
 //! The time for which this member's log has been waiting for its disk.
 
-use raft::Ticket;
+use raft::{Input, Ticket};
 
-use super::timeouts::long_stall_timeout;
+use super::timeouts::{contact_timeout, long_stall_timeout};
 use crate::Now;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
@@ -14,6 +14,8 @@ pub(super) struct DiskWait {
     writing_since: Option<u64>,
     /// The newest write that was passed to the log.
     newest_write: Ticket,
+    /// The earliest time for the next attempt to hand over.
+    hand_over_at: u64,
 }
 
 impl DiskWait {
@@ -38,6 +40,21 @@ impl DiskWait {
             consensus.check_stall(environment, now, self.disk_wait(environment), environment.options.id);
         }
         self.writing_since = (ticket < self.newest_write).then_some(environment.clock.awake());
+    }
+
+    /// Hands the leadership over if this leader's disk has stalled.
+    ///
+    /// The followers commit without this disk, so a short stall delays no client. That ends when so many entries wait
+    /// for the disk that the leader holds requests back.
+    pub(super) fn check_leaders_disk(&mut self, environment: &Environment, consensus: &mut Consensus) {
+        let awake = environment.clock.awake();
+        let delays_clients =
+            self.disk_wait(environment) >= contact_timeout(environment) && consensus.is_disk_behind(environment);
+
+        if awake >= self.hand_over_at && (delays_clients || self.is_stalled(environment, consensus)) {
+            self.hand_over_at = awake + environment.options.pacing().election_min;
+            consensus.step(Input::DiskStalled);
+        }
     }
 
     /// The time for which the log has had work and has finished no write.

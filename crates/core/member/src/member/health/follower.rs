@@ -5,7 +5,7 @@
 use raft::{Envelope, Index, LogId, Message, Role};
 
 use super::disk_wait::DiskWait;
-use super::timeouts::{allowance, contact_timeout, long_stall_timeout, stall_timeout};
+use super::timeouts::{allowance, contact_timeout, leader_timeout, long_stall_timeout, stall_timeout};
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::{DiaryKind, PeerMessage};
@@ -147,7 +147,7 @@ impl FollowerProgress {
     /// The allowance for process stalls at most doubles this timeout: a leader that still runs expires the clients'
     /// leases.
     pub(super) fn is_leader_silent(&self, environment: &Environment, consensus: &Consensus) -> bool {
-        let timeout = contact_timeout(environment);
+        let timeout = leader_timeout(environment);
         environment.clock.awake() - self.contact.heard_at > timeout + allowance(environment, consensus).min(timeout)
     }
 

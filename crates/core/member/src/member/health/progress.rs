@@ -1,6 +1,7 @@
 //! Progress of replication. A member is healthy only if entries reach it and its disk; heartbeats are not enough.
 //!
 //! - A leader whose entries reach no quorum steps down, and lets the others campaign first ([`LeaderProgress`]).
+//! - A leader whose own disk has stalled hands over ([`DiskWait::check_leaders_disk`]).
 //! - A follower that cannot serve current data shows its clients no leader ([`FollowerProgress`]).
 //! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled
 //!   one.
@@ -53,6 +54,7 @@ impl Progress {
         let awake = environment.clock.awake();
         self.leader.age(awake, consensus.raft().positions().commit);
         if consensus.soft_state().role == Role::Leader {
+            self.disk.check_leaders_disk(environment, consensus);
             self.leader.check_replication(environment, consensus, connections, &self.disk);
         } else {
             self.follower.check_lag(environment, consensus, &self.disk);

@@ -22,8 +22,14 @@ pub(super) fn allowance(environment: &Environment, consensus: &Consensus) -> u64
     consensus.allowance_milliseconds(environment) * MILLISECOND
 }
 
-/// The silence after which a peer counts as unreachable.
+/// The silence after which a link counts as interrupted. It is shorter than an election timeout, because such a
+/// silence alone changes nothing.
 pub(super) fn contact_timeout(environment: &Environment) -> u64 {
+    (environment.options.pacing().election_min / 3 * 2).max(CONTACT_TIMEOUT_MIN)
+}
+
+/// The silence of the leader after which a member shows its clients no leader.
+pub(super) fn leader_timeout(environment: &Environment) -> u64 {
     environment.options.pacing().election_max.max(CONTACT_TIMEOUT_MIN)
 }
 

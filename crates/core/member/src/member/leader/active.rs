@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft::{Index, NodeId, Tag, Term};
+use raft::{Index, LogId, NodeId, Tag, Term};
 use state::{Formats, Lease, LeaseId, State};
 
 use super::background::BackgroundQueue;
@@ -19,11 +19,12 @@ use super::pipeline::{Pipeline, Tail};
 use super::quota::is_near;
 use super::replies::BarrierRequest;
 use super::report::{Report, Tally};
+use super::unsettled::Unsettled;
 use super::verdict::RefusedHere;
 use crate::containment::Interruption;
 use crate::member::common::backlog::{Backlog, Next};
 use crate::member::common::job::{Call, JobResult, Task};
-use crate::member::common::request::{Request, Requester, Response};
+use crate::member::common::request::{Request, Requester, Response, not_leader};
 use crate::member::leases::ages::LeaseAges;
 use crate::member::leases::checkpoints::Checkpoints;
 use crate::message::{Decline, LeaderResponse};
@@ -145,12 +146,17 @@ impl LeaderState {
 
     /// Begins a turn: expires leases, writes their checkpoints, and compacts the history.
     ///
-    /// The disks of all voters have room for `disk_bytes` of history.
+    /// All voters have room for `disk_bytes` of history.
     pub(in crate::member) fn upkeep(&mut self, context: &mut DecisionContext<'_>, disk_bytes: u64) {
         self.follow_level(context);
         self.expire(context);
         self.checkpoint(context);
         self.history.bound_history(&mut self.decider, &self.background, context, disk_bytes);
+    }
+
+    /// See [`HistoryBound::is_short`].
+    pub(in crate::member) fn is_history_short(&self, limits: &Limits, awake: u64) -> bool {
+        self.history.is_short(limits, awake)
     }
 
     /// Lets the working state use the formats and tables of the feature level.
@@ -406,15 +412,25 @@ impl LeaderState {
         self.decider.replies.barrier_confirmed(&mut self.decider.pipeline, tag, index, needs_checkpoint, remaining)
     }
 
-    /// Ends the leadership, and declines the requests that were never proposed. Requests in flight get no response,
-    /// because their outcome is unknown.
-    pub(in crate::member) fn resign(self, discarded: &mut Vec<State>) -> Vec<Response> {
-        let decline = |requester| (requester, LeaderResponse::Declined(Decline::NotLeader));
+    /// Ends the leadership, and declines the requests that were never proposed. The responses of the entries in flight
+    /// move to `unsettled`.
+    pub(super) fn resign(self, unsettled: &mut Unsettled, discarded: &mut Vec<State>) -> Vec<Response> {
+        for (index, responses) in self.decider.pipeline.into_responses() {
+            unsettled.keep(LogId::new(self.term, index), responses);
+        }
+
         let mut responses = self.decider.replies.resign();
-        responses.extend(self.background.requesters().map(decline));
+        responses.extend(self.background.requests().map(|request| not_leader(request.requester, request.is_begun())));
+        responses.extend(self.decider.backlog.decline_all());
         discarded.extend(self.background.abandon());
-        responses.extend(self.decider.backlog.into_requesters().map(decline));
         responses
+    }
+
+    /// Whether a request is partly applied. No other leader could finish it.
+    pub(super) fn has_unfinished_work(&self) -> bool {
+        self.decider.backlog.has_begun()
+            || self.decider.replies.has_begun()
+            || self.background.requests().any(Request::is_begun)
     }
 
     /// Whether another turn could make progress at once.

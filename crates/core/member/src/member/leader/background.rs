@@ -26,7 +26,7 @@ use super::decision::{Decider, too_large};
 use crate::containment::Interruption;
 use crate::member::apply::batch::takes_long;
 use crate::member::common::job::{Call, Decided, Job, JobResult, Task};
-use crate::member::common::request::Requester;
+use crate::member::common::request::Request;
 use crate::{Protocol, ProtocolId};
 
 /// The number of attempts in which other protocols may take the revision of a decision.
@@ -79,11 +79,10 @@ struct Applying {
 }
 
 impl Background {
-    /// The requester, if no step of its request has taken effect, so that a retry is safe.
-    fn requester(&self) -> Option<Requester> {
+    fn request(&self) -> Option<&Request> {
         match &self.task {
-            Task::Request(request) if !request.is_begun() => Some(request.requester),
-            _ => None,
+            Task::Request(request) => Some(request),
+            Task::Expiry(..) => None,
         }
     }
 
@@ -344,9 +343,9 @@ impl BackgroundQueue {
         }
     }
 
-    /// The requesters that may repeat their requests with another leader.
-    pub(super) fn requesters(&self) -> impl Iterator<Item = Requester> {
-        self.queue.iter().filter_map(Background::requester)
+    /// The requests in the queue.
+    pub(super) fn requests(&self) -> impl Iterator<Item = &Request> {
+        self.queue.iter().filter_map(Background::request)
     }
 
     /// Drops all decisions, and returns the copies of the state that they changed.

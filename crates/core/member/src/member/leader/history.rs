@@ -1,4 +1,10 @@
 //! Automatic compaction: the leader keeps the history of each protocol within its limits of size and age.
+//!
+//! A history beyond its limit loses its older half. One exception serves clients that read old revisions: their *young*
+//! history, up to [`Limits::young_history`], stays as far as the free quota has room for it. That room shrinks when the
+//! data grow, so history never costs a write.
+
+use std::time::Duration;
 
 use state::Retained;
 
@@ -13,47 +19,73 @@ use crate::clock::MILLISECOND;
 pub(super) struct HistoryBound {
     /// The next check of the history's age, in nanoseconds of the awake clock.
     ages_due: u64,
+    /// The last time at which young history was compacted for lack of room, by the same clock.
+    cut_young_at: Option<u64>,
 }
 
 impl HistoryBound {
     /// The interval between checks of the history's age, in nanoseconds.
     const AGES_EVERY: u64 = 100 * MILLISECOND;
 
-    /// Compacts each oversized history to half its limit, and drops revisions that are too old. `disk_bytes` is the
-    /// size of history that fits the disks of all voters.
+    /// Compacts each oversized history, and drops revisions that are too old. `voters_bytes` is the size of history
+    /// that all voters can hold.
     pub(super) fn bound_history(
         &mut self,
         decider: &mut Decider,
         background: &BackgroundQueue,
         context: &DecisionContext<'_>,
-        disk_bytes: u64,
+        voters_bytes: u64,
     ) {
         if background.has_branch() {
             return;
         }
         let now = context.now.unix_milliseconds;
         let limits = context.limits;
-        let age = self.age_to_check(context);
+        let checks_ages = self.is_age_check_due(context);
         let state = decider.working.state();
-        let total = limits.total_history_bytes.min(disk_bytes);
-        let mut long = limits.history_bytes;
+
+        let spare = limits.spare_bytes(state, context.protocols);
+        let total = limits.total_history_bytes.saturating_add(spare).min(voters_bytes);
+        let mut share = u64::MAX;
         if state.history_bytes() > total {
-            long = long.min(fair_share(state.histories().map(|history| history.bytes()).collect(), total));
+            share = fair_share(state.histories().map(|history| history.bytes()).collect(), total);
         }
+        let long = limits.history_bytes.min(share);
         let short = if state.has_separate_histories() { long.min(limits.short_history_bytes) } else { long };
-        let until = |history: Retained<'_>| {
+        let young = Young {
+            milliseconds: milliseconds(limits.young_history),
+            room: limits.history_bytes.saturating_add(spare).min(share),
+        };
+
+        let mut due = Vec::new();
+        for history in state.histories() {
             let table = history.table();
-            let bytes = if context.protocols.has_long_history(table) { long } else { short };
-            let too_old = age.and_then(|age| outlived(history, age, now));
+            let too_large = if !context.protocols.has_long_history(table) {
+                outgrown(history, short, limits)
+            } else if young.milliseconds == 0 {
+                outgrown(history, long, limits)
+            } else if history.bytes() > young.room {
+                let (revision, cuts_young) = young.make_room(history, outgrown(history, long, limits), now);
+                self.cut_young_at = cuts_young.then_some(context.awake).or(self.cut_young_at);
+                Some(revision)
+            } else if checks_ages {
+                outgrown(history, long, limits).min(outlived(history, young.milliseconds, now))
+            } else {
+                None
+            };
+            let has_age_limit = checks_ages && !limits.history_age.is_zero();
+            let too_old = has_age_limit.then(|| outlived(history, milliseconds(limits.history_age), now)).flatten();
+
             // Watchers read changes from committed states, so compaction stops at the committed revision.
-            let due = outgrown(history, bytes, limits).max(too_old).map(|due| due.min(context.committed.revision()));
+            let revision = too_large.max(too_old).map(|revision| revision.min(context.committed.revision()));
             // The history keeps the rows that were deleted at the compacted revision. On a full disk, compact one more
             // revision to free them.
             let holds_deleted_rows =
-                context.low_space.is_some() && history.bytes_at_point() > disk_bytes && background.is_empty();
-            Some((table, due.max(holds_deleted_rows.then(|| state.compacted_of(table) + 1))?))
-        };
-        let due: Vec<_> = state.histories().filter_map(until).collect();
+                context.low_space.is_some() && history.bytes_at_point() > voters_bytes && background.is_empty();
+            let revision = revision.max(holds_deleted_rows.then(|| state.compacted_of(table) + 1));
+            due.extend(revision.map(|revision| (table, revision)));
+        }
+
         let Some(newest) = due.iter().map(|(_, revision)| *revision).max() else { return };
         let mut transaction = decider.working.state_mut().begin(now);
         // Compacting past a deletion at the newest revision needs a new revision. That fails only at the last possible
@@ -67,15 +99,40 @@ impl HistoryBound {
         decider.note(delta, context.awake);
     }
 
-    /// `limits.history_age` in milliseconds, if that limit is set and its check is due.
-    fn age_to_check(&mut self, context: &DecisionContext<'_>) -> Option<u64> {
-        let age = u64::try_from(context.limits.history_age.as_millis()).unwrap_or(u64::MAX);
-        if age == 0 || context.awake < self.ages_due {
-            return None;
-        }
-        self.ages_due = context.awake + Self::AGES_EVERY;
-        Some(age)
+    /// Whether clients may miss young history, because it was compacted for lack of room.
+    pub(super) fn is_short(&self, limits: &Limits, awake: u64) -> bool {
+        self.cut_young_at.is_some_and(|at| (awake - at) / MILLISECOND < milliseconds(limits.young_history))
     }
+
+    fn is_age_check_due(&mut self, context: &DecisionContext<'_>) -> bool {
+        let is_due = context.awake >= self.ages_due;
+        if is_due {
+            self.ages_due = context.awake + Self::AGES_EVERY;
+        }
+        is_due
+    }
+}
+
+/// The age up to which history is young, and the bytes that a history may take for it.
+struct Young {
+    milliseconds: u64,
+    room: u64,
+}
+
+impl Young {
+    /// The revision to compact a history to that exceeds the room, and whether young history goes.
+    ///
+    /// `usual` is the revision that the usual limits give. Only old history goes that far. Young history goes until a
+    /// sixteenth of the room is free, so that the next compaction is not due at once.
+    fn make_room(&self, history: Retained<'_>, usual: Option<u64>, now_milliseconds: u64) -> (u64, bool) {
+        let old = history.revision_before(now_milliseconds.saturating_sub(self.milliseconds)).unwrap_or(0);
+        let needed = history.revision_leaving(self.room - self.room / 16, usize::MAX);
+        (needed.max(old.min(usual.unwrap_or(0))), needed > old)
+    }
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// The most bytes that one history may have, if all together may have `total`. Small histories stay whole, and the

@@ -12,7 +12,7 @@
 //! The leader decides on its *working state*: the committed state plus all uncommitted changes ([`working`]). It keeps
 //! the state after each proposed entry, and adopts that state at the commit ([`pipeline`]). A reply waits until all
 //! changes that its decision saw are committed, and a majority has confirmed the leader since. [`replies`] explains
-//! that, and linearizable reads.
+//! that, and linearizable reads. A deposed leader still answers for its entries ([`unsettled`]).
 //!
 //! # Example
 //!
@@ -41,6 +41,7 @@ mod quota;
 mod replies;
 mod report;
 mod stats;
+mod unsettled;
 mod verdict;
 mod warm_up;
 mod working;
@@ -48,12 +49,13 @@ mod working;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use raft::{Index, Input, NodeId, Role};
+use raft::{Index, Input, LogId, NodeId, Role};
 use state::{LeaseId, State};
 
 use self::active::{LeaderState, RaftRequest};
 use self::context::DecisionContext;
 use self::stats::Stats;
+use self::unsettled::Unsettled;
 use self::warm_up::{WarmUp, short_tail};
 use crate::clock::MILLISECOND;
 use crate::member::apply::StateMachine;
@@ -74,6 +76,7 @@ use crate::{Counters, DiaryKind, Now, PeerMessage, ProtocolId, ProtocolWork, res
 pub(super) struct Leader {
     active: Option<LeaderState>,
     warm_up: WarmUp,
+    unsettled: Unsettled,
     /// When waiting requests get their shared entry unless a commit comes first, in nanoseconds.
     gathers_until: Option<u64>,
     stats: Stats,
@@ -167,7 +170,26 @@ impl Leader {
     /// Stops deciding. Returns the responses to the requests that were never proposed.
     #[must_use]
     pub(super) fn resign(&mut self, environment: &mut Environment) -> Vec<Response> {
-        self.active.take().map_or_else(Vec::new, |leading| leading.resign(&mut environment.effects.discarded))
+        self.active
+            .take()
+            .map_or_else(Vec::new, |leading| leading.resign(&mut self.unsettled, &mut environment.effects.discarded))
+    }
+
+    /// See [`Unsettled::settle`].
+    #[must_use]
+    pub(super) fn settle(&mut self, committed: LogId) -> Vec<Response> {
+        self.unsettled.settle(committed)
+    }
+
+    /// See [`Unsettled::abandon`].
+    #[must_use]
+    pub(super) fn abandon_unsettled(&mut self, last: Index) -> Vec<Response> {
+        self.unsettled.abandon(last)
+    }
+
+    /// Tells Raft whether a leadership transfer must wait for a partly applied request.
+    pub(super) fn report_unfinished_work(&self, consensus: &mut Consensus) {
+        consensus.step(Input::Unfinished(self.active.as_ref().is_some_and(LeaderState::has_unfinished_work)));
     }
 
     /// Drops the deadline of the previous turn.

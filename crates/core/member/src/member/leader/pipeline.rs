@@ -7,6 +7,7 @@ use state::State;
 
 use super::pacing::Pacing;
 use super::report::Tally;
+use super::verdict::HeldResponse;
 use crate::member::apply::batch::apply_batch;
 use crate::member::common::request::Response;
 use crate::{Batch, Limits, Now};
@@ -24,7 +25,7 @@ pub(super) struct Pipeline {
     in_flight_bytes: usize,
     /// Bytes of each protocol in `in_flight`.
     uncommitted: Tally,
-    /// Too many committed entries wait for this leader's own disk. Only urgent requests are decided.
+    /// This leader's own disk is behind with the log or with a snapshot. Only urgent requests are decided.
     waits_for_disk: bool,
     pacing: Pacing,
 }
@@ -33,7 +34,7 @@ struct InFlight {
     index: Index,
     state: State,
     /// The responses that wait for the commit of this entry.
-    responses: Vec<Response>,
+    responses: Vec<HeldResponse>,
     bytes: usize,
     by_protocol: Tally,
 }
@@ -103,7 +104,7 @@ impl Pipeline {
         &mut self,
         index: Index,
         state: State,
-        responses: Vec<Response>,
+        responses: Vec<HeldResponse>,
         bytes: usize,
         by_protocol: Tally,
         now: Now,
@@ -123,17 +124,25 @@ impl Pipeline {
         self.in_flight_bytes -= entry.bytes;
         self.uncommitted.subtract_all(&entry.by_protocol);
         self.pacing.committed(index, now.nanoseconds);
-        Some((entry.state, entry.responses))
+        Some((entry.state, entry.responses.into_iter().map(|held| held.response).collect()))
     }
 
     /// The responses that wait for the newest entry in flight.
-    pub(super) fn responses_of_last(&mut self) -> Option<&mut Vec<Response>> {
+    pub(super) fn responses_of_last(&mut self) -> Option<&mut Vec<HeldResponse>> {
         self.in_flight.back_mut().map(|last| &mut last.responses)
     }
 
     /// The responses that wait for the newest entry in flight whose index is at most `seen`.
-    pub(super) fn responses_at(&mut self, seen: Index) -> Option<&mut Vec<Response>> {
+    pub(super) fn responses_at(&mut self, seen: Index) -> Option<&mut Vec<HeldResponse>> {
         self.in_flight.iter_mut().rev().find(|entry| entry.index <= seen).map(|entry| &mut entry.responses)
+    }
+
+    /// The responses that wait, by the index of their entry.
+    pub(super) fn into_responses(self) -> impl Iterator<Item = (Index, Vec<HeldResponse>)> {
+        self.in_flight
+            .into_iter()
+            .filter(|entry| !entry.responses.is_empty())
+            .map(|entry| (entry.index, entry.responses))
     }
 
     /// The state after each entry, for fault injection.

@@ -30,10 +30,10 @@ use state::LeaseId;
 
 use super::entry_times::EntryTimes;
 use super::pipeline::Pipeline;
-use super::verdict::{Decision, Growth, RefusedHere, Verdict};
+use super::verdict::{Decision, Growth, HeldResponse, RefusedHere, Verdict};
 use crate::Now;
-use crate::member::common::request::{Request, Requester, Response};
-use crate::message::{Decline, LeaderResponse, Remaining};
+use crate::member::common::request::{Request, Requester, Response, not_leader};
+use crate::message::{LeaderResponse, Remaining};
 
 /// The replies that wait for the next entry or for a read barrier.
 ///
@@ -131,12 +131,12 @@ impl Replies {
 
     /// Takes the responses that wait for the commit of the new entry at `index`.
     #[must_use]
-    pub(super) fn for_entry(&mut self, index: Index, now: Now) -> Vec<Response> {
+    pub(super) fn for_entry(&mut self, index: Index, now: Now) -> Vec<HeldResponse> {
         // Verdicts that wait for a barrier move to this entry, whose commit confirms the leader too. Otherwise a
         // request could be declined and retried after a later request of its stream has taken effect.
         let waiting = self.barriers.values_mut().flat_map(|barrier| barrier.verdicts.drain(..));
         let verdicts = waiting.chain(self.verdicts.drain(..));
-        let responses: Vec<Response> = verdicts.map(|verdict| verdict.into_response(index)).collect();
+        let responses = verdicts.map(|verdict| verdict.hold(index)).collect();
         self.times.proposed(index, now.nanoseconds);
         responses
     }
@@ -192,28 +192,33 @@ impl Replies {
             }
         }
         match pipeline.responses_of_last() {
-            Some(waiting) => waiting.extend(leases),
+            Some(waiting) => {
+                waiting.extend(leases.into_iter().map(|response| HeldResponse { response, is_begun: false }));
+            }
             None => responses.extend(leases),
         }
         // If the last entry that the verdicts saw is still in flight, they wait for its commit. Otherwise they are sent
         // now. The requesting member must apply both that entry and the read index before it replies.
         let seen = barrier.seen.max(index);
-        let verdicts = barrier.verdicts.into_iter().map(|verdict| verdict.into_response(seen));
+        let verdicts = barrier.verdicts.into_iter();
         match pipeline.responses_at(barrier.seen) {
-            Some(waiting) => waiting.extend(verdicts),
-            None => responses.extend(verdicts),
+            Some(waiting) => waiting.extend(verdicts.map(|verdict| verdict.hold(seen))),
+            None => responses.extend(verdicts.map(|verdict| verdict.into_response(seen))),
         }
         responses
     }
 
     /// Declines the requests of a failed barrier, so that their members retry with the next leader. That is safe for
-    /// requests that changed nothing. A partly applied request gets no response.
+    /// requests that changed nothing.
     pub(super) fn barrier_failed(&mut self, tag: Tag) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
-        let requesters = barrier.barrier_requests.into_iter().map(|(requester, _)| requester);
-        let requesters = requesters
-            .chain(barrier.verdicts.into_iter().filter(|verdict| !verdict.is_begun).map(|verdict| verdict.requester));
-        requesters.map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))).collect()
+        decline_all(barrier.barrier_requests, barrier.verdicts).collect()
+    }
+
+    /// Whether a request that has changed the state in steps waits for another entry or for a barrier.
+    pub(super) fn has_begun(&self) -> bool {
+        let mut verdicts = self.barriers.values().flat_map(|barrier| &barrier.verdicts).chain(&self.verdicts);
+        !self.revoking.is_empty() || verdicts.any(|verdict| verdict.is_begun)
     }
 
     /// Takes the refusals that need neither a commit nor a barrier.
@@ -226,16 +231,19 @@ impl Replies {
         std::mem::take(&mut self.refused)
     }
 
-    /// Declines the waiting requests at the end of the leadership. A partly applied request gets no response.
-    pub(super) fn resign(mut self) -> Vec<Response> {
-        let decline = |requester| (requester, LeaderResponse::Declined(Decline::NotLeader));
-        let mut responses: Vec<Response> = Vec::new();
-        for tag in self.barriers.keys().copied().collect::<Vec<_>>() {
-            responses.extend(self.barrier_failed(tag));
+    /// Declines the waiting requests at the end of the leadership.
+    pub(super) fn resign(self) -> Vec<Response> {
+        let mut responses = self.declined;
+        for barrier in self.barriers.into_values() {
+            responses.extend(decline_all(barrier.barrier_requests, barrier.verdicts));
         }
-        responses.extend(self.barrier_requests.into_iter().map(|(requester, _)| decline(requester)));
-        let unbegun = self.verdicts.into_iter().filter(|verdict| !verdict.is_begun);
-        responses.extend(unbegun.map(|verdict| decline(verdict.requester)));
+        responses.extend(decline_all(self.barrier_requests, self.verdicts));
+        responses.extend(self.revoking.into_values().flatten().map(|verdict| not_leader(verdict.requester, true)));
         responses
     }
+}
+
+fn decline_all(requests: Vec<(Requester, BarrierRequest)>, verdicts: Vec<Verdict>) -> impl Iterator<Item = Response> {
+    let requests = requests.into_iter().map(|(requester, _)| not_leader(requester, false));
+    requests.chain(verdicts.into_iter().map(|verdict| not_leader(verdict.requester, verdict.is_begun)))
 }

@@ -19,6 +19,13 @@ pub(super) struct Verdict {
     pub(super) is_begun: bool,
 }
 
+/// A response that waits for the commit of an entry.
+pub(super) struct HeldResponse {
+    pub(super) response: Response,
+    /// See [`Verdict::is_begun`].
+    pub(super) is_begun: bool,
+}
+
 pub(super) enum Decision {
     /// The protocol's reply.
     Reply(Bytes),
@@ -43,6 +50,11 @@ pub(super) struct RefusedHere {
 }
 
 impl Verdict {
+    /// Builds the response, which waits for the commit of `index`.
+    pub(super) fn hold(self, index: Index) -> HeldResponse {
+        HeldResponse { is_begun: self.is_begun, response: self.into_response(index) }
+    }
+
     /// Builds the response. `index` is the last entry that the decision saw or made.
     pub(super) fn into_response(self, index: Index) -> Response {
         let index = index.0;

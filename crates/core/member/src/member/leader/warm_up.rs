@@ -14,7 +14,6 @@ use crate::member::common::backlog::Backlog;
 use crate::member::common::environment::Environment;
 use crate::member::common::request::{Request, Response};
 use crate::member::consensus::Consensus;
-use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, Now};
 
 /// The most unapplied entries with which a leader becomes active. It holds a state for each one until the commit.
@@ -33,8 +32,7 @@ pub(super) struct WarmUp {
 impl WarmUp {
     /// Aborts the warm-up after a loss of leadership, and declines the waiting requests.
     pub(super) fn end(&mut self) -> Vec<Response> {
-        let WarmUp { backlog, .. } = std::mem::take(self);
-        backlog.into_requesters().map(|requester| (requester, LeaderResponse::Declined(Decline::NotLeader))).collect()
+        std::mem::take(self).backlog.decline_all().collect()
     }
 
     /// Whether this member is warming up as the leader of `term`.

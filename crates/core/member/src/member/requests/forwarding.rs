@@ -7,8 +7,9 @@
 //!
 //! # Rule
 //!
-//! - A write is sent again only if its receiver declined it with `NotLeader`. Without a response, it fails as
-//!   [`Failure::Unknown`]. Lease requests and *barriers*, which fetch the read index, are safe to repeat.
+//! - A write is sent again only if its receiver declined it with `NotLeader`, or if the log proves that it took no
+//!   effect. Otherwise it fails as [`Failure::Unknown`]. Lease requests and *barriers*, which fetch the read index, are
+//!   safe to repeat.
 //! - A *stream* is a connection's sequence of requests that must keep their order. A lost request *breaks* its stream:
 //!   all later requests of the stream fail.
 //! - The client's answer waits until this member has applied the index in the response. So clients read their own
@@ -21,16 +22,15 @@
 //! 3. The connection to the leader breaks. B may still commit, so it fails with an unknown outcome.
 //! 4. The client's next write C fails as not applied. Otherwise C could take effect without B.
 //!
-//! [`super::in_doubt`] covers a deposed leader that stays connected. All times here are in nanoseconds.
+//! [`leader_change`] covers the requests that a change of the leader interrupts. All times here are in nanoseconds.
 
+mod leader_change;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft::NodeId;
-
-use super::in_doubt::InDoubt;
+use super::in_doubt::{Destination, InDoubt};
 use super::numbered::Numbered;
 use super::tracer::Tracer;
 use super::window::Window;
@@ -38,6 +38,9 @@ use crate::clock::MILLISECOND;
 use crate::member::common::event::{Answer, RequestTag};
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::{Failure, NumberMap, Reason, RequestTrace, StreamId};
+
+/// The bits of a request's number. In a message, the bits above them count the request's attempts.
+pub(super) const NUMBER_BITS: u32 = 56;
 
 /// The pending requests, and the answers that wait for their entry to be applied here.
 ///
@@ -80,10 +83,33 @@ struct PendingRequest {
     leader_request: LeaderRequest,
     deadline: u64,
     is_urgent: bool,
+    /// Where the request was last sent.
+    destination: Option<Destination>,
+    /// How often the request was retried without a response. A late response to an earlier attempt does not count.
+    attempt: u8,
     trace: RequestTrace,
 }
 
 impl PendingRequest {
+    fn new(tag: Option<RequestTag>, stream: StreamId, leader_request: LeaderRequest, deadline: u64) -> PendingRequest {
+        PendingRequest {
+            tag,
+            joined: Vec::new(),
+            stream,
+            leader_request,
+            deadline,
+            is_urgent: false,
+            destination: None,
+            attempt: 0,
+            trace: RequestTrace::default(),
+        }
+    }
+
+    /// The number of the current attempt in messages.
+    fn sent_number(&self, number: u64) -> u64 {
+        number | (u64::from(self.attempt) << NUMBER_BITS)
+    }
+
     fn tags(&self) -> impl Iterator<Item = RequestTag> {
         self.tag.into_iter().chain(self.joined.iter().copied())
     }
@@ -99,7 +125,7 @@ struct AwaitingApply {
 }
 
 impl Forwarder {
-    /// `first_number` must lie above every number this member used before a restart.
+    /// No number from `first_number` on may have been used before a restart.
     pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Forwarder {
         Forwarder {
             pending: Numbered::default(),
@@ -144,17 +170,9 @@ impl Forwarder {
             shared.joined.push(tag);
             return;
         }
-        let deadline = now + self.timeout;
         let trace = RequestTrace { posted: now, ..RequestTrace::default() };
-        self.add(PendingRequest {
-            tag: Some(tag),
-            joined: Vec::new(),
-            stream,
-            leader_request,
-            deadline,
-            is_urgent,
-            trace,
-        });
+        let pending = PendingRequest::new(Some(tag), stream, leader_request, now + self.timeout);
+        self.add(PendingRequest { is_urgent, trace, ..pending });
     }
 
     /// Fails a request that no leader has seen, and breaks its stream.
@@ -172,18 +190,7 @@ impl Forwarder {
 
     /// Queues a request of the member itself. The response is dropped.
     pub(in crate::member) fn post_without_reply(&mut self, now: u64, leader_request: LeaderRequest) {
-        let stream = StreamId::NONE;
-        let deadline = now + self.timeout;
-        let trace = RequestTrace::default();
-        self.add(PendingRequest {
-            tag: None,
-            joined: Vec::new(),
-            stream,
-            leader_request,
-            deadline,
-            is_urgent: false,
-            trace,
-        });
+        self.add(PendingRequest::new(None, StreamId::NONE, leader_request, now + self.timeout));
     }
 
     /// Refuses all future requests of a stream, because one was refused before it was queued. Pending requests
@@ -192,9 +199,8 @@ impl Forwarder {
         self.broken.insert(stream);
     }
 
-    fn add(&mut self, mut pending: PendingRequest) {
+    fn add(&mut self, pending: PendingRequest) {
         let number = self.next_number;
-        pending.trace.number = number;
         self.next_number += 1;
         if self.window.enter(number, &pending.leader_request, pending.is_urgent) {
             self.unsent.insert(number);
@@ -240,9 +246,15 @@ impl Forwarder {
         }
     }
 
-    /// Whether this request was sent and has no response yet.
-    pub(super) fn awaits(&self, number: u64) -> bool {
-        self.pending.get(number).is_some() && self.was_sent(number)
+    /// The pending request whose current attempt has this number in messages.
+    fn current(&self, sent_number: u64) -> Option<u64> {
+        let number = sent_number & ((1 << NUMBER_BITS) - 1);
+        (self.pending.get(number)?.sent_number(number) == sent_number).then_some(number)
+    }
+
+    /// Whether the request with this number in messages was sent, and has no response yet.
+    pub(super) fn awaits(&self, sent_number: u64) -> bool {
+        self.current(sent_number).is_some_and(|number| self.was_sent(number))
     }
 
     fn was_sent(&self, number: u64) -> bool {
@@ -250,7 +262,7 @@ impl Forwarder {
     }
 
     /// Takes the requests to send, in order, each with its number and its urgency. `is_remote`: the leader is a peer.
-    pub(super) fn send(&mut self, is_remote: bool) -> Vec<(u64, LeaderRequest, bool)> {
+    pub(super) fn send(&mut self, destination: Destination, is_remote: bool) -> Vec<(u64, LeaderRequest, bool)> {
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
@@ -258,8 +270,10 @@ impl Forwarder {
             if doubted.contains(&pending.stream) {
                 self.unsent.insert(number);
             } else {
+                pending.destination = Some(destination);
                 pending.trace.sent = Some(self.tracer.now);
-                sent.push((number, pending.leader_request.clone(), pending.is_urgent));
+                pending.trace.number = pending.sent_number(number);
+                sent.push((pending.trace.number, pending.leader_request.clone(), pending.is_urgent));
             }
         }
         if is_remote {
@@ -269,13 +283,13 @@ impl Forwarder {
     }
 
     /// Handles the leader's response to a request. `applied` is the last index applied here.
-    pub(in crate::member) fn handle_response(&mut self, number: u64, outcome: LeaderResponse, applied: u64) {
+    pub(in crate::member) fn handle_response(&mut self, sent_number: u64, outcome: LeaderResponse, applied: u64) {
+        // An unknown number belongs to a request that has timed out, failed or been retried meanwhile.
+        let Some(number) = self.current(sent_number) else { return };
         if matches!(outcome, LeaderResponse::Declined(Decline::NotLeader)) {
-            self.put_back(number);
-            return;
+            return self.put_back(number);
         }
-        // An unknown number belongs to a request that has timed out or failed meanwhile.
-        let Some(mut pending) = self.remove(number) else { return };
+        let mut pending = self.remove(number).expect("the request was just found");
         pending.trace.responded = Some(self.tracer.now);
         // The old leader's response is valid even if the request is already queued for a retry.
         self.unsent.remove(&number);
@@ -319,50 +333,12 @@ impl Forwarder {
                 self.failed += 1;
                 self.complete(0, applied, &pending, Err(failure(Reason::Panicked)));
             }
-            // No correct leader wraps these responses in `Unfinished`.
+            // A former leader cannot finish a request of several steps, or does not know the fate of its entry.
             LeaderResponse::Declined(Decline::NotLeader) | LeaderResponse::Unfinished(_) => {
                 self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
             }
         }
         self.prune_stream(pending.stream);
-    }
-
-    /// Handles the loss of the leader or of its connection. Sent writes fail with an unknown outcome, unless they are
-    /// in doubt. Barriers and lease requests are queued again.
-    pub(in crate::member) fn leader_lost(&mut self) {
-        let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let sent: Vec<u64> = self.pending.iter().map(|(number, _)| number).filter(is_sent).collect();
-        for number in sent {
-            // The request may have failed already, with its stream.
-            let Some(pending) = self.pending.get(number) else { continue };
-            match pending.leader_request {
-                LeaderRequest::Decide { .. } | LeaderRequest::Change(_) | LeaderRequest::FinishUpgrade => {
-                    let pending = self.remove(number).expect("the request was just found");
-                    self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
-                }
-                // The requested transfer may be the cause of the loss. `led_by` checks the next leader.
-                LeaderRequest::Lead { .. } => {}
-                LeaderRequest::Barrier | LeaderRequest::Lease { .. } => self.put_back(number),
-            }
-        }
-    }
-
-    /// Completes the transfer requests that this new leader satisfies, and queues the other ones again.
-    pub(in crate::member) fn led_by(&mut self, leader: NodeId) {
-        let is_transfer_done = |pending: &PendingRequest| match pending.leader_request {
-            LeaderRequest::Lead { to } => Some(to.is_none_or(|to| to == leader)),
-            _ => None,
-        };
-        let sent = self.pending.iter().filter(|(number, _)| !self.unsent.contains(number));
-        let transfers: Vec<(u64, bool)> =
-            sent.filter_map(|(number, pending)| Some((number, is_transfer_done(pending)?))).collect();
-        for (number, is_done) in transfers {
-            if is_done {
-                self.handle_response(number, LeaderResponse::Led { by: leader }, 0);
-            } else {
-                self.put_back(number);
-            }
-        }
     }
 
     /// Fails the requests that have timed out.
@@ -382,7 +358,6 @@ impl Forwarder {
             };
             self.give_up(&pending, &failure);
         }
-        self.expire_doubts(now);
         self.expire_unapplied(now);
     }
 
@@ -441,7 +416,7 @@ impl Forwarder {
         }
         self.unsent.clear();
         self.window.clear();
-        self.doubts = InDoubt::default();
+        self.doubts.clear();
         for (_, waiting) in std::mem::take(&mut self.unapplied) {
             // These requests are committed, but their clients must not read from this member's state.
             waiting.into_iter().for_each(|awaiting_apply| self.fail_unapplied(awaiting_apply, reason));
@@ -528,75 +503,5 @@ impl Forwarder {
     fn fail(&mut self, tag: RequestTag, failure: Failure) {
         self.failed += 1;
         self.answers.push((tag, Err(failure)));
-    }
-
-    /// Handles a change of leader. `former` is the previous leader if it is still connected. The writes sent to it are
-    /// then in doubt for up to `timeout` nanoseconds. Returns the number of the first probe, if one is needed.
-    pub(super) fn leader_changed(&mut self, now: u64, former: Option<NodeId>, timeout: u64) -> Option<u64> {
-        if former.is_some() && self.doubts.of != former {
-            self.give_up_doubts();
-        }
-        let is_sent = |number: &u64| self.was_sent(*number) && !self.doubts.contains(*number);
-        let is_decision = |pending: &PendingRequest| matches!(pending.leader_request, LeaderRequest::Decide { .. });
-        let sent = self.pending.iter().filter(|(number, pending)| is_sent(number) && is_decision(pending));
-        let sent: Vec<u64> = sent.map(|(number, _)| number).collect();
-        let doubted = former.is_some() && !sent.is_empty();
-        if doubted {
-            self.doubts.of = former;
-            self.doubts.numbers.extend(sent.into_iter().map(|number| (number, now.saturating_add(timeout))));
-        }
-        self.leader_lost();
-        doubted.then(|| self.probe(false))
-    }
-
-    /// Records a new probe of the former leader, and returns its request number: see [`super::in_doubt`].
-    fn probe(&mut self, is_second: bool) -> u64 {
-        let number = self.next_number;
-        self.next_number += 1;
-        self.doubts.probe = Some((number, is_second));
-        number
-    }
-
-    /// Handles a response if it belongs to the current probe. Returns the former leader, and the number of the second
-    /// probe if one is needed.
-    pub(super) fn probe_answered(&mut self, number: u64) -> Option<(NodeId, Option<u64>)> {
-        let (_, is_second) = self.doubts.probe.filter(|(probe, _)| *probe == number)?;
-        let former = self.doubts.of?;
-        self.doubts.probe = None;
-        if is_second || self.doubts.numbers.is_empty() {
-            self.give_up_doubts();
-            return Some((former, None));
-        }
-        Some((former, Some(self.probe(true))))
-    }
-
-    /// Fails the requests in doubt if the disconnected peer is the former leader, which can no longer respond.
-    pub(in crate::member) fn peer_disconnected(&mut self, peer: NodeId) {
-        if self.doubts.of == Some(peer) {
-            self.give_up_doubts();
-        }
-    }
-
-    /// Fails all requests in doubt once one of them reaches its deadline.
-    fn expire_doubts(&mut self, now: u64) {
-        if self.doubts.numbers.values().any(|until| *until <= now) {
-            self.give_up_doubts();
-        }
-    }
-
-    /// Fails all requests in doubt with an unknown outcome.
-    fn give_up_doubts(&mut self) {
-        for number in std::mem::take(&mut self.doubts).numbers.into_keys() {
-            // The request may have failed already, with its stream.
-            if let Some(pending) = self.remove(number) {
-                self.give_up(&pending, &Failure::Unknown(Reason::LeaderLost));
-            }
-        }
-    }
-
-    /// The streams with a request in doubt. Their other requests stay unsent, so that none overtakes that request.
-    fn doubted_streams(&self) -> BTreeSet<StreamId> {
-        let pending = self.doubts.numbers.keys().filter_map(|number| self.pending.get(*number));
-        pending.map(|pending| pending.stream).filter(|stream| *stream != StreamId::NONE).collect()
     }
 }

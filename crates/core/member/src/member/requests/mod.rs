@@ -10,11 +10,11 @@ mod numbered;
 mod tracer;
 mod window;
 
-use bytes::Bytes;
-use raft::{NodeId, SoftState};
+use raft::NodeId;
 use state::LeaseId;
 
-use self::forwarding::Forwarder;
+use self::forwarding::{Forwarder, NUMBER_BITS};
+use self::in_doubt::Destination;
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::RequestTag;
@@ -23,10 +23,7 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::release::FIRST_VERSION;
-use crate::{Now, PeerMessage, ProtocolId, Reason, Refused, StreamId};
-
-/// The longest wait for a former leader to decline a request, as a multiple of `timing.election_max`.
-const DOUBTED_TIMEOUTS: u64 = 2;
+use crate::{Now, PeerMessage, Reason, Refused, StreamId};
 
 /// The routing of requests and responses between members.
 pub(super) struct Requests {
@@ -50,8 +47,9 @@ pub(super) struct Staleness {
 }
 
 impl Requests {
-    /// `first_number` must lie above every request number that this member used before a restart.
-    pub(super) fn new(environment: &Environment, first_number: u64) -> Requests {
+    /// The numbers of the requests start at `random`, because responses to those from before a restart may still arrive.
+    pub(super) fn new(environment: &Environment, random: u64) -> Requests {
+        let first_number = random >> (u64::BITS - NUMBER_BITS + 1);
         let limits = &environment.options.limits;
         let mut forwarder = Forwarder::new(first_number, environment.request_timeout(), limits.protocol_window_bytes());
         forwarder.tracer.threshold = crate::trace::threshold(limits);
@@ -118,9 +116,9 @@ impl Requests {
     }
 
     /// Takes the unsent requests when this member is the leader. Each has its number, and whether it is urgent.
-    pub(super) fn take_local(&mut self) -> Vec<(u64, LeaderRequest, bool)> {
+    pub(super) fn take_local(&mut self, consensus: &Consensus) -> Vec<(u64, LeaderRequest, bool)> {
         assert!(self.forwarder.has_unsent(), "requests are taken only when some are due");
-        self.forwarder.send(false)
+        self.forwarder.send(destination(consensus), false)
     }
 
     /// Sends the unsent requests to the leader, if it is a connected peer.
@@ -139,7 +137,7 @@ impl Requests {
         }
         let is_first = connections.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
         let supports_background = connections.supports_background(leader);
-        for (number, mut leader_request, _) in self.forwarder.send(true) {
+        for (number, mut leader_request, _) in self.forwarder.send(destination(consensus), true) {
             if let LeaderRequest::Decide { client, stream, .. } = &mut leader_request
                 && (!supports_background || *stream != StreamId::NONE)
             {
@@ -163,25 +161,7 @@ impl Requests {
         }
     }
 
-    /// Handles a change of leader, and probes the former leader for requests that it has not decided: see [`in_doubt`].
-    pub(super) fn mark_requests_in_doubt(
-        &mut self,
-        environment: &mut Environment,
-        connections: &Connections,
-        now: Now,
-        former: &SoftState,
-    ) {
-        let leader = former.leader.filter(|id| *id != environment.options.id && connections.is_connected(*id));
-        let timeout = environment.options.pacing().election_max.saturating_mul(DOUBTED_TIMEOUTS);
-        let probe = self.forwarder.leader_changed(now.nanoseconds, leader, timeout);
-        if let (Some(leader), Some(number)) = (leader, probe) {
-            let term = former.term.0;
-            let leader_request = LeaderRequest::Barrier;
-            environment.effects.send.push((leader, PeerMessage::Forward { number, term, leader_request }));
-        }
-    }
-
-    /// Handles the response to a request or a probe of this member.
+    /// Handles the response to a request of this member.
     pub(super) fn handle_response(
         &mut self,
         environment: &mut Environment,
@@ -191,12 +171,6 @@ impl Requests {
         from: NodeId,
         (number, outcome): (u64, LeaderResponse),
     ) {
-        if let Some((former, next)) = self.forwarder.probe_answered(number) {
-            if let Some(next) = next {
-                send_last_probe(environment, former, next);
-            }
-            return;
-        }
         let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
         if declined && consensus.soft_state().leader == Some(from) && self.forwarder.awaits(number) {
             // Pause before the retry: either a new leader appears soon, or the leadership transfer fails.
@@ -257,12 +231,11 @@ pub(super) fn forward_touch(
     }
 }
 
-/// Sends the second probe to a former leader. It is a `Decide` request, so that it follows the writes in their lane. It
-/// is always declined, because term 0 has no leader.
-fn send_last_probe(environment: &mut Environment, to: NodeId, number: u64) {
-    let leader_request =
-        LeaderRequest::Decide { protocol: ProtocolId(0), client: 0, stream: StreamId::NONE, request: Bytes::new() };
-    environment.effects.send.push((to, PeerMessage::Forward { number, term: 0, leader_request }));
+/// The present leader, as the destination of requests.
+fn destination(consensus: &Consensus) -> Destination {
+    let soft_state = consensus.soft_state();
+    let leader = soft_state.leader.expect("requests are sent only to a known leader");
+    Destination::new(leader, soft_state.term, consensus.raft().last())
 }
 
 /// Sends a response to a peer, in a form that the peer's release understands. Without such a form, nothing is sent.

@@ -2,15 +2,17 @@
 //!
 //! In this file, a member's *available space* is its own files plus the free space. Three snapshots of the live data,
 //! the log's reserve and two segments come first. History and log share the *rest*. Every snapshot holds the history,
-//! so the leader keeps only as much as fits the smallest disk of a voter. `disk_space` handles a disk that fills up
-//! anyway.
+//! so the leader keeps only as much as fits the smallest disk of a voter.
+//!
+//! Invariant: **the log never takes the room of the next snapshot**, because only that snapshot can purge it. A leader
+//! first holds writes back while it saves. If the log still reaches its share, the disk counts as full, which
+//! `disk_space` handles.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::NodeId;
-use state::State;
 
-use super::disk_space::Space;
+use super::disk_space::{Space, bytes_to_save};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
@@ -28,6 +30,8 @@ const MEASUREMENTS: usize = 16;
 const HISTORY_PART: u64 = 12;
 /// The log between two snapshots gets the rest divided by this number. The disk holds two such intervals.
 const LOG_PART: u64 = 8;
+/// The segments beside the reserve that the log may always have: its two ends, and the next one.
+const LEAST_SEGMENTS: u64 = 3;
 /// The history that stays while writes are refused for lack of space.
 const LAST_HISTORY_BYTES: u64 = 64 << 10;
 
@@ -53,6 +57,10 @@ pub(in crate::member) struct Budget {
     history_bytes: u64,
     /// The limit of the log between two snapshots.
     pub(in crate::member) log_bytes: u64,
+    /// The limit of the log while a snapshot is written. A leader then holds writes back.
+    pub(super) log_bytes_while_saving: u64,
+    /// The limit of all files of the log together. It leaves room for the newest snapshot and the next one.
+    log_files_bytes: u64,
     /// The disk is too small to keep the snapshot before the newest.
     pub(in crate::member) keeps_one_snapshot: bool,
     /// The log can grow only a little. So it is compacted up to the newest snapshot, once no member needs those
@@ -62,28 +70,57 @@ pub(in crate::member) struct Budget {
 
 impl Default for Budget {
     fn default() -> Budget {
-        Budget { history_bytes: u64::MAX, log_bytes: u64::MAX, keeps_one_snapshot: false, is_tight: false }
+        Budget {
+            history_bytes: u64::MAX,
+            log_bytes: u64::MAX,
+            log_bytes_while_saving: u64::MAX,
+            log_files_bytes: u64::MAX,
+            keeps_one_snapshot: false,
+            is_tight: false,
+        }
     }
 }
 
 impl Budget {
-    fn of(usage: DiskUsage, available_bytes: u64, state: &State, limits: &Limits) -> Budget {
+    fn of(usage: DiskUsage, available_bytes: u64, machine: &StateMachine, limits: &Limits) -> Budget {
+        let state = machine.state();
         let live_bytes = state.bytes() + state.decision_bytes();
         let segment = limits.segment_bytes;
         let reserve = segment.saturating_mul(limits.reserve_segments as u64);
         let rest = available_bytes.saturating_sub(reserve).saturating_sub(3 * live_bytes + 2 * segment);
-        let for_log = usage.free_bytes.saturating_add(usage.reserve_bytes).saturating_sub(reserve);
-        let is_tight = for_log < (available_bytes / 4).min(4 * segment);
+
         // The shortest log between two snapshots. More frequent snapshots would free no segment, or would rewrite a
         // large state too often.
-        let least = (segment / 2).max(live_bytes / 4).min(limits.snapshot_log_bytes);
-        let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
-        // The log keeps purged segments for reuse, so no snapshot gets their space.
+        let least = (segment / 2).max(live_bytes / 4);
+        let for_log = usage.free_bytes.saturating_add(usage.reserve_bytes).saturating_sub(reserve);
+        let is_tight = for_log < (available_bytes / 4).min(4 * segment);
+        let log_bytes = if is_tight { least } else { least.max(rest / LOG_PART) };
+
+        // The log keeps purged segments for reuse, so no third snapshot gets their space.
         let for_snapshots = usage.free_bytes.saturating_add(usage.snapshot_bytes);
+        let keeps_one_snapshot =
+            rest < 3 * (least + segment) || for_snapshots < 3 * (live_bytes + state.history_bytes());
+
+        let next_snapshot = bytes_to_save(machine);
+        let newest_snapshot = usage.largest_snapshot_bytes.max(next_snapshot);
+        let least_files = reserve + LEAST_SEGMENTS * segment;
+        let log_files_bytes = available_bytes.saturating_sub(newest_snapshot + next_snapshot).max(least_files);
+
+        // While a snapshot is written, the log also holds one interval for each snapshot that is kept. What it gains
+        // meanwhile is the least of the next interval. One more share is a margin for the writes in flight.
+        let (intervals, older_snapshot) = if keeps_one_snapshot { (1, 0) } else { (2, newest_snapshot) };
+        let for_files = log_files_bytes.saturating_sub(older_snapshot).max(least_files);
+        assert!(for_files > reserve + 2 * segment, "the log has room for its reserve and its ends");
+        let for_entries = for_files - reserve - 2 * segment;
+        let while_saving = (for_entries.saturating_sub(intervals * log_bytes) / 2).min(for_entries / (intervals + 2));
+
+        let ample = rest.saturating_sub(limits.snapshot_log_bytes.saturating_mul(4));
         Budget {
             history_bytes: (rest.saturating_add(ample) / HISTORY_PART).max(least_history_bytes(limits)),
-            log_bytes: if is_tight { least } else { least.max(rest / LOG_PART) },
-            keeps_one_snapshot: rest < least || for_snapshots < 3 * (live_bytes + state.history_bytes()),
+            log_bytes,
+            log_bytes_while_saving: while_saving.max(segment / 4),
+            log_files_bytes,
+            keeps_one_snapshot,
             is_tight,
         }
     }
@@ -116,8 +153,13 @@ impl Disks {
         self.measurements
             .push_back(usage.free_bytes.saturating_add(usage.log_bytes + usage.reserve_bytes + usage.snapshot_bytes));
         let available_bytes = self.measurements.iter().copied().max().unwrap_or_default();
-        self.budget = Budget::of(usage, available_bytes, state, limits);
+        self.budget = Budget::of(usage, available_bytes, machine, limits);
         self.usage = Some(usage);
+        environment.effects.log_files_bytes = Some(self.budget.log_files_bytes);
+
+        // The leader learns one limit, for the disk and for the memory.
+        let in_memory = limits.machine_history_bytes(state, environment.protocols.len());
+        self.budget.history_bytes = self.budget.history_bytes.min(in_memory);
         let bytes = self.budget.history_bytes;
         let is_near = state.history_bytes() > bytes / 2;
         let is_below_limits = bytes < limits.history_bytes.min(limits.total_history_bytes);
@@ -147,7 +189,7 @@ impl Disks {
         self.peers.remove(&peer);
     }
 
-    /// The bytes of history that fit the disks of all voters. Learners do not count, because no commit needs them.
+    /// The bytes of history that fit the disks and machines of all voters. Learners do not count, because no commit needs them.
     pub(in crate::member) fn history_budget(
         &self,
         environment: &Environment,

@@ -1,7 +1,7 @@
 //! Operation with a full disk.
 //!
-//! A member with a full disk is *short*. Its log continues in the *reserve*: preallocated segments for the writes that
-//! free space.
+//! A member is *short* if its disk is full, or has room only for the next snapshot. Its log continues in the
+//! *reserve*: preallocated segments for the writes that free space.
 //!
 //! - A short leader transfers the leadership to a voter with free space, if there is one. A short member lets the
 //!   others campaign first, and its priority brings it no leadership.
@@ -287,7 +287,7 @@ impl Space {
 }
 
 /// The approximate size of a snapshot of the current state.
-fn bytes_to_save(machine: &StateMachine) -> u64 {
+pub(super) fn bytes_to_save(machine: &StateMachine) -> u64 {
     let state = machine.state();
     let history: u64 = state.histories().map(|history| history.bytes() + history.bytes_at_point()).sum();
     state.bytes() + history + state.decision_bytes()

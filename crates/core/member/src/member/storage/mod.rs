@@ -6,6 +6,7 @@ pub(super) mod archiving;
 mod catch_up;
 pub(super) mod disk_budget;
 pub(super) mod disk_space;
+mod schedule;
 mod scrub;
 pub(super) mod snapshot_transfer;
 pub(super) mod snapshots;
@@ -75,10 +76,15 @@ impl Storage {
         if !is_repairing
             && self.snapshots.is_due(environment, consensus, machine, &self.space, &self.disks, now)
             && let Some(covered) =
-                self.snapshots.prepare(consensus, machine, membership_state, &self.space, &self.disks)
+                self.snapshots.prepare(environment, consensus, machine, membership_state, &self.space, &self.disks)
         {
             self.catch_up.compact_now(consensus, covered);
         }
+    }
+
+    /// Whether a leader must hold writes back until its snapshot is written. A full disk refuses them instead.
+    pub(super) fn holds_writes_back(&self) -> bool {
+        self.snapshots.is_overtaken(&self.disks) && !self.space.is_short()
     }
 
     /// A snapshot is durable: compacts the log, and sends the snapshot to the peers that wait for it.

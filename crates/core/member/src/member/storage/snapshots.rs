@@ -14,7 +14,7 @@
 //!
 //! A snapshot is due in these cases, and only one is written at a time:
 //!
-//! - `limits.snapshot_log_bytes` of log were applied since the last one.
+//! - The log since the last one is long or old ([`super::schedule`]).
 //! - Much history was compacted or much data were deleted, which each start would otherwise load again.
 //! - A peer needs a newer snapshot.
 //! - A file is damaged, the disk is full, or the state was repaired.
@@ -32,7 +32,8 @@ use raft::{Body, Index, NodeId, Recovered, Role, SnapshotMeta};
 use state::State;
 
 use super::disk_budget::Disks;
-use super::disk_space::Space;
+use super::disk_space::{Space, bytes_to_save};
+use super::schedule::Unsaved;
 use crate::clock::MILLISECOND;
 use crate::diary::SNAPSHOT_FAILED;
 use crate::member::apply::StateMachine;
@@ -63,6 +64,8 @@ pub(in crate::member) struct SnapshotPlan {
     smaller: Option<(SnapshotMeta, State)>,
     /// The bytes of log that were applied since the last snapshot was prepared.
     applied_bytes: u64,
+    /// When the last snapshot was prepared, in nanoseconds of the awake clock.
+    prepared_at: u64,
     /// The largest size of data and history since the start, or since their shrinking last made a snapshot due.
     peak_bytes: u64,
     /// The earliest start of a snapshot that is required regardless of the log's size, in nanoseconds.
@@ -179,16 +182,27 @@ impl SnapshotPlan {
         disks: &Disks,
         now: Now,
     ) -> bool {
-        let is_wanted = self.is_snapshot_wanted(consensus, machine) && self.wanted_from <= now.nanoseconds;
         let limits = &environment.options.limits;
-        let is_short = space.is_short();
-        let budget = disks.budget();
+        let unsaved = Unsaved {
+            log_bytes: self.applied_bytes,
+            seconds: (environment.clock.awake() - self.prepared_at) / MILLISECOND / 1_000,
+            state_bytes: bytes_to_save(machine),
+        };
         // A full disk leaves the log few segments, so it must be compacted before they fill up.
-        let at = limits.snapshot_log_bytes.min(if is_short { limits.segment_bytes / 2 } else { budget.log_bytes });
+        let room = if space.is_short() { limits.segment_bytes / 2 } else { disks.budget().log_bytes };
+        let is_routine = unsaved.log_bytes >= unsaved.log_limit(limits).min(room)
+            || (unsaved.is_ripe(limits) && has_turn(environment, consensus, unsaved, now));
+
+        let is_wanted = self.is_snapshot_wanted(consensus, machine) && self.wanted_from <= now.nanoseconds;
         let needed = self.needed_from.is_some_and(|from| from <= now.nanoseconds);
-        let due = needed || is_wanted || self.smaller.is_some() || self.applied_bytes >= at;
+        let due = is_routine || needed || is_wanted || self.smaller.is_some();
         // After a start, the log may be long while no entry is applied yet. There is no state to save then.
         due && !self.under_way && machine.applied() != Index::ZERO
+    }
+
+    /// Whether the log has grown so far during this snapshot that it would soon take the snapshot's room.
+    pub(super) fn is_overtaken(&self, disks: &Disks) -> bool {
+        self.under_way && self.applied_bytes >= disks.budget().log_bytes_while_saving
     }
 
     /// Captures the state for the next snapshot.
@@ -197,6 +211,7 @@ impl SnapshotPlan {
     #[must_use]
     pub(super) fn prepare(
         &mut self,
+        environment: &Environment,
         consensus: &Consensus,
         machine: &StateMachine,
         membership_state: &MembershipState,
@@ -215,6 +230,7 @@ impl SnapshotPlan {
         if meta.last.index == machine.applied() {
             self.needed = self.needed_from.take().is_some();
             self.applied_bytes = 0;
+            self.prepared_at = environment.clock.awake();
         }
         self.forces_compaction |= is_short;
         let alone = is_short || budget.keeps_one_snapshot;
@@ -256,7 +272,7 @@ impl SnapshotPlan {
         let before = self.newest.replace(meta.clone());
         if std::mem::take(&mut self.forces_compaction) {
             Compaction::Now(meta)
-        } else if disks.budget().is_tight {
+        } else if disks.budget().is_tight || disks.budget().keeps_one_snapshot {
             Compaction::WhenUnneeded(meta)
         } else {
             before.map_or(Compaction::None, Compaction::WhenUnneeded)
@@ -312,4 +328,11 @@ impl SnapshotPlan {
         let newest = self.newest_index().unwrap_or_default();
         self.wanted_by.extract_if(.., |_, above| *above <= newest).map(|(peer, _)| peer).collect()
     }
+}
+
+/// Whether this member's turn for a routine snapshot has just begun.
+fn has_turn(environment: &Environment, consensus: &Consensus, unsaved: Unsaved, now: Now) -> bool {
+    let members = consensus.raft().membership().members();
+    let position = members.iter().position(|id| *id == environment.options.id);
+    position.map(|position| position as u64) == unsaved.turn(members.len() as u64, now.unix_milliseconds)
 }

@@ -255,6 +255,7 @@ impl Core {
         }
         self.writes.extend(effects.write);
         effects.committed.into_iter().for_each(|committed| self.log_index.note_commit(committed));
+        effects.log_files_bytes.into_iter().for_each(|bytes| self.log_index.limit_files(bytes));
         if !self.fetch(&effects.fetch) || !effects.jobs.into_iter().all(|job| self.run_job(job)) {
             return false;
         }

@@ -4,6 +4,7 @@
 //! Raft's term and vote. The *base* is the entry after which the log begins. A *purge* removes the segments before the
 //! base. A segment's *generation* is its number.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use log::{Place, Sequence};
@@ -30,6 +31,10 @@ pub(in crate::shell) struct Places {
     pub(in crate::shell) damaged_generation: u64,
     /// The newest committed entry, which the writer stores after the last record.
     pub(in crate::shell) committed: LogId,
+    /// The member's limit for all files of the log together, in bytes.
+    pub(super) files_bytes: Option<u64>,
+    /// The generations of the segments that must exist. A segment joins after its creation, and leaves before its purge.
+    pub(super) live: Range<u64>,
 }
 
 impl LogIndex {
@@ -58,6 +63,16 @@ impl LogIndex {
     /// Records [`MemberEffects::committed`](crate::MemberEffects::committed).
     pub fn note_commit(&self, committed: LogId) {
         self.lock().committed = committed;
+    }
+
+    /// Records [`MemberEffects::log_files_bytes`](crate::MemberEffects::log_files_bytes).
+    pub fn limit_files(&self, bytes: u64) {
+        self.lock().files_bytes = Some(bytes);
+    }
+
+    /// The generations of the segments that must exist.
+    pub(in crate::shell) fn live_segments(&self) -> Range<u64> {
+        self.lock().live.clone()
     }
 
     /// The last durable entry.

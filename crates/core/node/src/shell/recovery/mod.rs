@@ -44,7 +44,7 @@ use crate::shell::data_folder::{LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfin
 use crate::shell::log::layout::Layout;
 use crate::shell::log::writer::LogWriter;
 use crate::shell::peers::identity::PeerIdentities;
-use crate::shell::snapshots::folder::{Snapshots, needs_log};
+use crate::shell::snapshots::folder::{Snapshots, needs_log, room_for_next};
 use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged};
@@ -115,7 +115,8 @@ pub fn recover_from<S: Storage>(
 ) -> Result<Recovery<S>, RecoveryError> {
     let folder = options.data.join(LOG_FOLDER);
     let specs: Vec<TableSpec> = protocols.iter().flat_map(|protocol| protocol.tables()).copied().collect();
-    let start = Start::new(&folder, options, name, salt);
+    let mut start = Start::new(&folder, options, name, salt);
+    start.log_options.keep_free = room_for_next(&mut snapshots);
     start.check_log_exists(Some(&mut log), &mut snapshots)?;
     let opened = start.open(log);
     if let Err(LogRefused { error, storage: None }) = opened {

@@ -1,7 +1,7 @@
 //! The scrub: rereads segments and snapshots slowly, and reports corruption to the member.
 //!
 //! [`round`] chooses the files and judges the results. This file runs it on a thread of low priority, with a rate
-//! limit.
+//! limit. Between the rounds, it checks that no file is missing.
 
 pub(super) mod round;
 
@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use log::Folder;
+use member::{Corruption, Event};
 use tracing::warn;
 
 use self::round::{DamagedSegments, ScrubRound, ScrubStep};
@@ -24,6 +25,9 @@ use crate::shell::system::threads::lower_priority;
 
 /// The interval of the checks whether a damaged segment is purged.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The interval of the checks for missing files. They read no file, and a restart would lose the missing data.
+const LIST_EVERY: Duration = Duration::from_secs(5);
 
 /// The state of the scrub's thread.
 pub(super) struct Scrubber {
@@ -52,7 +56,34 @@ impl Scrubber {
         }
         lower_priority();
         // Wait before the first round too, so that it does not slow down a restart.
-        while self.rest(scrub_interval).is_ok() && self.round().is_ok() {}
+        while self.watch_files(scrub_interval).is_ok() && self.round().is_ok() {}
+    }
+
+    /// Reports missing files for this time.
+    fn watch_files(&self, time: Duration) -> Result<(), Stopped> {
+        let began = Instant::now();
+        while let Some(left) = time.checked_sub(began.elapsed()) {
+            self.rest(left.min(LIST_EVERY))?;
+            self.store.report_missing();
+
+            let Ok(mut log) = Folder::inspect(&self.log) else {
+                self.report_missing_folder();
+                continue;
+            };
+            // The next round reports an unreadable folder.
+            if let Ok(missing) = DamagedSegments::missing(&mut log, &self.index) {
+                self.wait_until_purged(missing)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The member then saves its state in a snapshot. It stops when its log needs the next file.
+    fn report_missing_folder(&self) {
+        if self.log.try_exists().is_ok_and(|exists| !exists) {
+            let what = format!("the folder {} is missing", self.log.display());
+            self.shared.inbox.post(Event::CorruptionFound(Corruption::Segment { file: LOG_FOLDER.to_owned(), what }));
+        }
     }
 
     fn rest(&self, time: Duration) -> Result<(), Stopped> {
@@ -89,7 +120,7 @@ impl Scrubber {
             damaged.due_events().into_iter().for_each(|event| self.shared.inbox.post(event));
             self.rest(CHECK_EVERY)?;
             let Some(mut folder) = open_read_only(&self.log) else { continue };
-            match damaged.remove_purged(&mut folder) {
+            match damaged.remove_purged(&mut folder, &self.index) {
                 Ok(gone) => gone.into_iter().for_each(|event| self.shared.inbox.post(event)),
                 Err(problem) => warn!("cannot read the log folder: {problem}"),
             }

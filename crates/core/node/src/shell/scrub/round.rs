@@ -206,6 +206,25 @@ impl<S: Storage> ScrubRound<S> {
 }
 
 impl DamagedSegments {
+    /// The segments that belong to the log, but whose files are gone.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn missing<S: Storage>(log: &mut S, index: &LogIndex) -> Result<DamagedSegments, log::StorageError> {
+        // The log goes on meanwhile. A segment must be listed only if it was live both before and after the listing.
+        let end = index.live_segments().end;
+        let present = segments(log)?;
+        let expected = index.live_segments().start..end;
+
+        let mut missing = DamagedSegments::default();
+        for generation in expected.filter(|generation| present.binary_search(generation).is_err()) {
+            index.note_damage(generation);
+            let name = format!("segment {generation}");
+            missing.segments.insert(generation, (name.clone(), format!("{name} of the log is missing")));
+        }
+        Ok(missing)
+    }
+
     /// Whether all damaged segments are purged.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -226,9 +245,15 @@ impl DamagedSegments {
     ///
     /// # Errors
     /// The storage fails.
-    pub fn remove_purged<S: Storage>(&mut self, log: &mut S) -> Result<Vec<Event>, log::StorageError> {
+    pub fn remove_purged<S: Storage>(
+        &mut self,
+        log: &mut S,
+        index: &LogIndex,
+    ) -> Result<Vec<Event>, log::StorageError> {
         let present = segments(log)?;
-        let gone = self.segments.extract_if(.., |generation, _| !present.contains(generation));
+        let live = index.live_segments();
+        let gone =
+            self.segments.extract_if(.., |generation, _| !present.contains(generation) && !live.contains(generation));
         Ok(gone.map(|(_, (file, _))| Event::CorruptionGone { file }).collect())
     }
 }

@@ -61,6 +61,7 @@ fn measure(data: &Path) -> io::Result<DiskUsage> {
         log_bytes: log.used,
         reserve_bytes: log.spare,
         snapshot_bytes: snapshots.used + snapshots.spare,
+        largest_snapshot_bytes: snapshots.largest_used,
         set_aside_bytes,
         has_diverged_state: snapshot_folder.join(DIVERGED_FILE).exists(),
         free_bytes: free_bytes(&log_folder)?.min(free_bytes(&snapshot_folder)?),
@@ -80,6 +81,7 @@ fn free_bytes(folder: &Path) -> io::Result<u64> {
 #[derive(Default)]
 struct Sizes {
     used: u64,
+    largest_used: u64,
     spare: u64,
     set_aside: u64,
 }
@@ -89,12 +91,15 @@ impl Sizes {
         let mut sizes = Sizes::default();
         for file in std::fs::read_dir(folder)? {
             let file = file?;
-            let sum = match file.path().extension().and_then(|end| end.to_str()) {
-                Some("spare") => &mut sizes.spare,
-                Some("aside" | "damaged") => &mut sizes.set_aside,
-                _ => &mut sizes.used,
-            };
-            *sum += file.metadata()?.len();
+            let bytes = file.metadata()?.len();
+            match file.path().extension().and_then(|end| end.to_str()) {
+                Some("spare") => sizes.spare += bytes,
+                Some("aside" | "damaged") => sizes.set_aside += bytes,
+                _ => {
+                    sizes.used += bytes;
+                    sizes.largest_used = sizes.largest_used.max(bytes);
+                }
+            }
         }
         Ok(sizes)
     }

@@ -120,6 +120,7 @@ fn of_frame(language: Language, open: &OpenProblem) -> Option<Task> {
         ("state_replaced", None) => task(words::state_replaced(language, members), words::STATE_REPLACED_ADVICE),
         ("refused_folders", None) => task(words::refused_folders(language, subjects), words::REFUSED_FOLDERS_ADVICE),
         ("stop_waits", None) => task(words::stop_waits(language, members), words::STOP_WAITS_ADVICE).at("members"),
+        ("short_history", None) => task(words::short_history(language, subjects), words::SHORT_HISTORY_ADVICE),
         ("clock_skew", None) => task(words::clock_skew(language, subjects), words::CLOCK_SKEW_ADVICE),
         ("frequent_elections", None) => {
             task(words::frequent_elections(language, subjects), words::FREQUENT_ELECTIONS_ADVICE).at("why")

@@ -54,7 +54,7 @@ fn a_transfer_has_its_reason_and_that_of_an_older_version_stays_english() {
         ];
         first_line(Language::Chinese, &after_the_kill(entries))
     };
-    assert!(told(Some(DiaryCause::SlowDisk)).ends_with("m1 移交了领导权（磁盘过慢，一次写入超过了选举超时）。"));
+    assert!(told(Some(DiaryCause::SlowDisk)).ends_with("m1 移交了领导权（磁盘过慢，日志无法完成写入）。"));
     assert!(told(None).ends_with("m1 移交了领导权（slow disk）。"));
 }
 

@@ -67,9 +67,8 @@ pub(crate) fn admit(shared: &Shared, caller: &Caller, action: Action, key: &Conf
 
 /// Waits until this member has all that was committed before the call. Returns false if no leader confirms that in time.
 async fn catch_up(shared: &Shared) -> bool {
-    let has_leader = shared.member.status().leader.is_some();
     let timeout = shared.settings.config.confirm_timeout;
-    has_leader && matches!(tokio::time::timeout(timeout, shared.member.barrier()).await, Ok(Ok(_)))
+    matches!(tokio::time::timeout(timeout, shared.member.barrier_unless_leaderless()).await, Ok(Some(_)))
 }
 
 /// The newest state, or this member's own if it has no quorum.

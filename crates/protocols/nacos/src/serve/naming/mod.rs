@@ -105,12 +105,8 @@ fn describe(caller: &Caller) -> String {
 
 /// The newest state if the leader answers in time, and else this member's own.
 async fn newest_view(caller: &Caller) -> Arc<View> {
-    if caller.member.status().leader.is_some()
-        && let Ok(Ok(view)) = tokio::time::timeout(BARRIER_TIMEOUT, caller.member.barrier()).await
-    {
-        return view;
-    }
-    caller.member.view()
+    let confirmed = tokio::time::timeout(BARRIER_TIMEOUT, caller.member.barrier_unless_leaderless()).await;
+    confirmed.ok().flatten().unwrap_or_else(|| caller.member.view())
 }
 
 /// Has the leader decide a change of `service`.

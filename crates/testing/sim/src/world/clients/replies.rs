@@ -26,6 +26,9 @@ impl Clients {
         let Some(process) = &mut hosts.host(id).process else { return Ok(()) };
         let waiter = process.waiting.remove(&tag);
         clients::requests_get_at_most_one_reply(id, tag.0, waiter.is_some())?;
+        if self.is_ordinary_day && !self.mode.stopped {
+            ensure(response.is_ok(), Invariant::OrdinaryDaysFailNoRequest, || format!("{id} answers {response:?}"))?;
+        }
         match waiter {
             Some(Waiter::Request { client, request }) => {
                 self.decided(id, client, request, response, scheduler, hosts, observer, recorder)

@@ -189,7 +189,7 @@ impl Hosts {
             },
             Scrub::Waiting(damaged) => {
                 let mut log = host.disk.handles()[0].clone();
-                events.extend(damaged.remove_purged(&mut log).unwrap_or_default());
+                events.extend(damaged.remove_purged(&mut log, &host.disk.log_index()).unwrap_or_default());
                 events.extend(damaged.due_events());
                 if damaged.is_empty() {
                     process.scrub = Scrub::Resting;

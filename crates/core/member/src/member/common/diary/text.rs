@@ -138,7 +138,7 @@ pub(in crate::member) fn describe_log_id(id: LogId) -> String {
 pub(super) fn transfer(reason: TransferCause) -> &'static str {
     match reason {
         TransferCause::Asked => "requested",
-        TransferCause::DiskStalled => "slow disk: a write exceeded the election timeout",
+        TransferCause::DiskStalled => "slow disk: the log finishes no write",
         TransferCause::Preferred => "the new leader has a higher priority",
         TransferCause::Removed => "the old leader is no longer a voter",
     }

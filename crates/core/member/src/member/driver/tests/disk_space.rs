@@ -338,7 +338,7 @@ fn purged_segments_are_no_room_for_snapshots() {
     for (free_bytes, keeps_one) in [(160_000, false), (140_000, true)] {
         ensemble.step(
             own,
-            Event::DiskMeasured(DiskUsage { reserve_bytes: 5 * SEGMENT, free_bytes, ..DiskUsage::default() }),
+            Event::DiskMeasured(DiskUsage { reserve_bytes: 9 * SEGMENT, free_bytes, ..DiskUsage::default() }),
         );
         assert_eq!(ensemble.seat(own).member.storage.disks.budget().keeps_one_snapshot, keeps_one);
     }

@@ -227,3 +227,72 @@ fn a_snapshot_follows_the_deletion_of_much_data() {
     let (_, saved) = ensemble.seat(own).snapshot.as_ref().expect("a snapshot exists");
     assert!(saved.bytes() <= 16 << 20, "a start loads {} bytes of data", saved.bytes());
 }
+
+/// One member whose usual history holds about 60 writes, and whose free quota holds about 600 more.
+fn with_young_history() -> Ensemble {
+    let limits = Limits { history_bytes: 20_000, quota_hard_bytes: 200_000, ..Limits::default() };
+    Ensemble::new(1, Limits { young_history: Duration::from_secs(30), ..limits })
+}
+
+/// Rewrites one row at this interval. Returns the shortest history that the second half of the writes saw.
+fn churn(ensemble: &mut Ensemble, writes: usize, interval: Duration) -> usize {
+    let own = ensemble.leader();
+    let mut lengths = Vec::new();
+    for _ in 0..writes {
+        ensemble.done(own, &Ask::Put(b"a", 100));
+        ensemble.pass(interval);
+        lengths.push(ensemble.seat(own).member.machine.state().history_revisions());
+    }
+    lengths[writes / 2..].iter().copied().min().expect("there are writes")
+}
+
+fn reports_short_history(ensemble: &Ensemble) -> bool {
+    let findings = ensemble.seat(ensemble.leader()).member.status().findings;
+    findings.iter().any(|finding| finding.kind == crate::FindingKind::ShortHistory)
+}
+
+#[test]
+fn young_history_uses_the_free_quota_and_returns_it() {
+    let mut ensemble = with_young_history();
+    assert!((299..=310).contains(&churn(&mut ensemble, 1_000, Duration::from_millis(100))));
+    assert!(!reports_short_history(&ensemble));
+
+    ensemble.pass(Duration::from_secs(40));
+    assert!(ensemble.seat(ensemble.leader()).member.machine.state().history_bytes() <= 20_000);
+}
+
+#[test]
+fn young_history_gives_way_to_data_and_the_status_reports_that() {
+    let mut ensemble = with_young_history();
+    let own = ensemble.leader();
+    churn(&mut ensemble, 400, Duration::from_millis(100));
+    for key in 0..3_u8 {
+        ensemble.done(own, &Ask::Put(&[key], 60_000));
+    }
+    ensemble.pass(Duration::from_millis(100));
+    let state = ensemble.seat(own).member.machine.state();
+    assert!(state.bytes() + state.history_bytes() <= 220_000);
+    assert!(reports_short_history(&ensemble));
+
+    ensemble.pass(Duration::from_secs(31));
+    assert!(!reports_short_history(&ensemble));
+}
+
+#[test]
+fn the_smallest_machine_bounds_the_young_history() {
+    let limits = Limits { history_bytes: 20_000, short_history_bytes: 0, ..Limits::default() };
+    let limits = Limits { young_history: Duration::from_secs(300), upgrade_settle: Duration::ZERO, ..limits };
+    let mut ensemble = Ensemble::new(3, limits);
+    introduce(&mut ensemble, None);
+    ensemble.pass(Duration::from_secs(1));
+    let small = ensemble.follower();
+    ensemble.seats.get_mut(&small).expect("the member exists").member.environment.options.limits.machine_bytes =
+        Some(8 * 50_000);
+
+    for _ in 0..10 {
+        churn(&mut ensemble, 50, Duration::ZERO);
+        let usage = crate::DiskUsage { free_bytes: 1 << 40, ..crate::DiskUsage::default() };
+        ensemble.step(small, super::Event::DiskMeasured(usage));
+    }
+    assert!((60_000..=70_000).contains(&ensemble.seat(small).member.machine.state().history_bytes()));
+}

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use raft::{Envelope, Lane, Message};
+use raft::{Envelope, Message};
 
 use super::{Answer, Ask, Ensemble, Event, Failure, Limits, RequestTag};
 use crate::clock::MILLISECOND;
-use crate::message::{Decline, LeaderResponse};
 use crate::{DiaryKind, PeerMessage, Reason, Timing};
 
 /// The resolution of the test clock.
@@ -29,14 +27,14 @@ fn a_read_through_a_follower_is_confirmed_by_its_leader() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_stops_answering_within_an_election_timeout() {
+fn a_leader_that_is_cut_off_stops_answering_within_two_election_timeouts() {
     let limits = Limits::default();
     let mut ensemble = Ensemble::new(3, limits);
     let leader = ensemble.leader();
     // The leader's messages are dropped while its connections stay open, so only a timeout reveals the partition.
     ensemble.away.push(leader);
     ensemble.step(leader, Event::Barrier { tag: RequestTag(1) });
-    ensemble.pass(Timing::default().election_max + TICK);
+    ensemble.pass(Timing::default().election_min * 2 + TICK);
     let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
     assert_eq!((status.leader, status.can_read, status.can_commit), (None, false, false));
     let reason = ensemble.diary_lines(leader, DiaryKind::StepDown);
@@ -60,59 +58,18 @@ fn a_paused_leader_is_deposed_and_its_successor_gets_a_longer_timeout() {
     ensemble.pause_for(first, longest * 2);
     let second = ensemble.leader();
     assert_ne!(second, first);
-    assert!(allowance(&ensemble) > 1_000, "{}", allowance(&ensemble));
+    assert_eq!(u128::from(allowance(&ensemble)), Timing::default().election_min.as_millis());
     assert!(ensemble.diary_lines(follower, DiaryKind::Patience)[0].contains(&format!("m{} paused for", first.0)));
 
     ensemble.pause_for(second, longest + TICK * 2);
     assert_eq!(ensemble.leader(), second, "no member campaigned");
     assert_eq!(ensemble.seat(follower).member.status().leader, Some(second));
     // A broken connection starts an election without the extended timeout.
+    let follower = ensemble.follower();
     ensemble.cut(second, true);
     ensemble.pass(TICK * 10);
     assert_ne!(ensemble.seat(follower).member.status().leader, Some(second));
     assert!(ensemble.seat(follower).member.status().can_commit);
-}
-
-#[test]
-fn a_request_that_a_deposed_leader_never_read_is_retried_with_the_next() {
-    let mut ensemble = Ensemble::new(3, Limits::default());
-    let first = ensemble.leader();
-    let follower = ensemble.follower();
-    ensemble.paused.insert(first, Vec::new());
-    assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
-    let tag = ensemble.asked;
-    ensemble.pass(Timing::default().election_max + TICK * 2);
-    assert_eq!(ensemble.answers.get(&tag), None, "the outcome is still open");
-    ensemble.wake(first);
-    ensemble.pass(TICK);
-    assert_ne!(ensemble.leader(), first);
-    assert_eq!(ensemble.answers.remove(&tag), Some(Ok(Answer::Decided(Bytes::from_static(b"done")))));
-}
-
-#[test]
-fn a_deposed_leader_is_probed_behind_the_requests_that_it_has_not_read() {
-    let mut ensemble = Ensemble::new(3, Limits::default());
-    let first = ensemble.leader();
-    let follower = ensemble.follower();
-    ensemble.paused.insert(first, Vec::new());
-    assert_eq!(ensemble.ask(follower, &Ask::Put(b"key", 1)), None);
-    ensemble.pass(Timing::default().election_max + TICK * 2);
-    let asked = |ensemble: &Ensemble| -> Vec<(u64, Lane)> {
-        let number_and_lane = |event: &Event| match event {
-            Event::Peer { from, message: message @ PeerMessage::Forward { number, .. } } if *from == follower => {
-                Some((*number, message.lane()))
-            }
-            _ => None,
-        };
-        ensemble.paused[&first].iter().filter_map(number_and_lane).collect()
-    };
-    let before = asked(&ensemble);
-    let [(_, of_requests), .., (probe, _)] = before[..] else { panic!("a request and a probe: {before:?}") };
-    // The old leader has read the control lane, and knows that it was deposed.
-    let message = PeerMessage::ForwardResponse { number: probe, outcome: LeaderResponse::Declined(Decline::NotLeader) };
-    ensemble.step(follower, Event::Peer { from: first, message });
-    let after = asked(&ensemble);
-    assert_eq!((after.len(), after[before.len()].1), (before.len() + 1, of_requests), "{after:?}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod decisions;
 mod discarding;
 mod disk_space;
 mod gathering;
+mod hand_over;
 mod history;
 mod joining;
 mod keepalives;

@@ -6,11 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use state::LeaseId;
 
+use super::state_repair::damage;
 use super::upgrade::introduce;
 use super::warm_up::turn;
 use super::{ANNEX, ANNEX_TABLE, Answer, Ask, Ensemble, Event, Limits, NodeId, RequestTag, SHELF, TABLE};
 use crate::clock::MILLISECOND;
-use crate::{DiaryKind, Failure, ProtocolId, ProtocolWork, Reason, StreamId};
+use crate::{DiaryKind, Failure, ProtocolId, ProtocolWork, Reason, StreamId, Timing};
 
 const ROWS: u64 = 4_000;
 /// Rows that are put in steps.
@@ -284,7 +285,7 @@ fn other_requests_are_decided_between_steps_but_none_of_the_same_stream() {
 }
 
 #[test]
-fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
+fn a_hand_over_waits_for_the_last_step_of_a_request() {
     let mut ensemble = with_two_protocols(limits());
     let spread = post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
     let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
@@ -292,8 +293,36 @@ fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
     let leader = ensemble.leader();
     let to = ensemble.follower();
     ensemble.step(leader, Event::Lead { tag: RequestTag(9_000), to: Some(to) });
+    assert_eq!((wait(&mut ensemble, spread).0, wait(&mut ensemble, behind).0), (done(), done()));
+}
+
+#[test]
+fn a_leader_that_diverges_between_the_steps_of_a_request_hands_over() {
+    let mut ensemble = with_two_protocols(limits());
+    let victim = ensemble.leader();
+    ensemble.done(victim, &Ask::Put(b"damaged", 200));
+    post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
+    (0..50).for_each(|_| turn(&mut ensemble));
+
+    damage(&mut ensemble, victim, b"damaged");
+    (0..500).for_each(|_| turn(&mut ensemble));
+    assert_eq!(ensemble.diary_lines(victim, DiaryKind::Divergence).len(), 1);
+    assert_ne!(ensemble.leader(), victim);
+}
+
+#[test]
+fn a_request_whose_leader_goes_between_its_steps_has_an_unknown_outcome() {
+    let mut ensemble = with_two_protocols(limits());
+    let spread = post(&mut ensemble, 1, &Ask::Spread(9 * ROWS));
+    let behind = post(&mut ensemble, 1, &Ask::Put(b"z", 1));
+    (0..500).for_each(|_| turn(&mut ensemble));
+    let leader = ensemble.leader();
+    ensemble.away.push(leader);
+    ensemble.pass(Timing::default().election_max);
+    ensemble.cut(leader, true);
+    ensemble.cut(leader, false);
     assert_eq!(wait(&mut ensemble, spread).0, Err(Failure::Unknown(Reason::LeaderLost)));
-    assert_eq!(wait(&mut ensemble, behind).0, Err(Failure::NotApplied(Reason::StreamBroken)));
+    assert_eq!(wait(&mut ensemble, behind).0, Err(Failure::Unknown(Reason::StreamBroken)));
     assert!((ROWS + 1..9 * ROWS).contains(&rows_of_all(&mut ensemble)), "the steps so far stay");
 }
 
@@ -344,7 +373,7 @@ fn a_leader_acts_as_one_only_while_a_majority_confirms_it() {
     assert!(until(&ensemble, leader) > ensemble.now.nanoseconds + 400 * MILLISECOND);
     assert_eq!(until(&ensemble, ensemble.follower()), 0);
     ensemble.paused.insert(leader, Vec::new());
-    ensemble.pass(Duration::from_millis(610));
+    ensemble.pass(Timing::default().election_min + Duration::from_millis(10));
     assert!(ensemble.seat(leader).member.leader.is_active(), "the paused leader has not stepped down");
     assert!(until(&ensemble, leader) < ensemble.now.nanoseconds);
 }

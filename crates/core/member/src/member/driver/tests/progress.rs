@@ -108,6 +108,12 @@ fn a_leader_with_a_stalled_disk_hands_over_and_soon_sends_its_clients_away() {
     ensemble.pass(SECOND);
     ensemble.done(one, &PUT);
     ensemble.pass(3 * SECOND);
+    assert_eq!(ensemble.leader(), leader, "the followers commit without this disk");
+
+    ensemble.pass(2 * SECOND);
+    assert_ne!(ensemble.leader(), leader);
+    ensemble.done(one, &PUT);
+    ensemble.pass(3 * SECOND);
     assert!(ensemble.shown(leader).is_behind());
 }
 
@@ -182,7 +188,7 @@ fn a_follower_that_loses_its_pre_votes_does_not_show_the_silent_leader_again() {
     let (mut ensemble, [leader, follower, ..]) = start::<5>();
     ensemble.stalled_lanes = vec![(leader, follower, Lane::Control), (leader, follower, Lane::Bulk)];
     for _ in 0..3 {
-        ensemble.pass(SECOND);
+        ensemble.pass(SECOND * 3 / 2);
         assert_eq!((ensemble.shown(follower).leader, ensemble.leader()), (None, leader));
     }
 }

@@ -10,7 +10,7 @@ use crate::Reason;
 use crate::member::repair::digests::Divergence;
 
 /// Flips one bit of a row on this member.
-fn damage(ensemble: &mut Ensemble, id: NodeId, key: &[u8]) {
+pub(super) fn damage(ensemble: &mut Ensemble, id: NodeId, key: &[u8]) {
     let member = &mut ensemble.seats.get_mut(&id).expect("the member exists").member;
     assert!(member.damage(TABLE, key, 3, Damage::Divergence), "the bit exists");
 }

@@ -1,11 +1,21 @@
 //! Tests of forwarded requests whose responses are late or lost.
 
 use bytes::Bytes;
+use raft::{Index, LogId, NodeId, Term};
 
 use super::*;
 use crate::ProtocolId;
 
 const TIMEOUT: u64 = 100 * MILLISECOND;
+
+fn entry(index: u64, term: u64) -> LogId {
+    LogId::new(Term(term), Index(index))
+}
+
+/// Member 1 leads term 3, and the log ends at entry 7.
+fn to_first() -> Destination {
+    Destination::new(NodeId(1), Term(3), entry(7, 3))
+}
 
 fn decide() -> LeaderRequest {
     LeaderRequest::Decide {
@@ -21,7 +31,7 @@ fn decide() -> LeaderRequest {
 fn check(leader_request: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     forwarder.post(0, RequestTag(7), StreamId(3), leader_request, false);
-    forwarder.send(true);
+    forwarder.send(to_first(), true);
     if let Some(outcome) = outcome {
         forwarder.handle_response(1, outcome, 8);
     }
@@ -55,66 +65,93 @@ fn a_timed_out_write_is_unknown_and_a_timed_out_read_is_not_applied() {
 fn a_transfer_request_is_retried_until_its_target_leads() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     forwarder.post(0, RequestTag(7), StreamId::NONE, LeaderRequest::Lead { to: Some(NodeId(2)) }, false);
-    forwarder.send(true);
+    forwarder.send(to_first(), true);
     forwarder.leader_lost();
     forwarder.led_by(NodeId(3));
     assert_eq!(forwarder.take_answers(), []);
     assert!(forwarder.has_unsent(), "the next leader is asked again");
-    forwarder.send(true);
+    forwarder.send(to_first(), true);
     forwarder.leader_lost();
     forwarder.led_by(NodeId(2));
     assert_eq!(forwarder.take_answers(), [(RequestTag(7), Ok(Answer::Led { by: NodeId(2) }))]);
 }
 
-/// Sends two requests of one stream to leader 1, deposes it, and posts a third. Also returns the probe's number.
-fn in_doubt() -> (Forwarder, u64) {
+/// Sends two requests of one stream to leader 1, deposes it, and posts a third.
+fn in_doubt() -> Forwarder {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
+    forwarder.entry_applied(entry(7, 3), true);
     for tag in [1, 2] {
         forwarder.post(0, RequestTag(tag), StreamId(3), decide(), false);
     }
-    forwarder.send(true);
-    let probe = forwarder.leader_changed(0, Some(NodeId(1)), TIMEOUT / 2).expect("requests are in doubt");
+    forwarder.send(to_first(), true);
+    forwarder.leader_changed();
     forwarder.post(0, RequestTag(3), StreamId(3), decide(), false);
-    assert_eq!(forwarder.send(true), [], "no request overtakes one in doubt");
+    assert_eq!(send_to_second(&mut forwarder), [0; 0], "no request overtakes one in doubt");
     assert_eq!(forwarder.take_answers(), []);
-    (forwarder, probe)
+    forwarder
+}
+
+/// Sends the unsent requests to member 2, which leads term 4. Returns their numbers in the messages.
+fn send_to_second(forwarder: &mut Forwarder) -> Vec<u64> {
+    let destination = Destination::new(NodeId(2), Term(4), entry(9, 4));
+    forwarder.send(destination, true).into_iter().map(|(number, ..)| number).collect()
 }
 
 #[test]
 fn requests_that_a_former_leader_declines_are_retried_in_order() {
-    let (mut forwarder, probe) = in_doubt();
-    forwarder.handle_response(1, LeaderResponse::Declined(Decline::NotLeader), 0);
-    assert_eq!(forwarder.send(true), []);
+    let mut forwarder = in_doubt();
     forwarder.handle_response(2, LeaderResponse::Declined(Decline::NotLeader), 0);
-    let numbers: Vec<u64> = forwarder.send(true).into_iter().map(|(number, ..)| number).collect();
-    assert_eq!((numbers.len(), &numbers[..2]), (3, &[1, 2][..]));
-    assert!(numbers.is_sorted());
-    assert_eq!(forwarder.probe_answered(probe), Some((NodeId(1), None)), "no doubt is left");
+    assert_eq!(send_to_second(&mut forwarder), [0; 0]);
+    forwarder.handle_response(1, LeaderResponse::Declined(Decline::NotLeader), 0);
+    assert_eq!(send_to_second(&mut forwarder), [1, 2, 3]);
     assert_eq!(forwarder.take_answers(), []);
 }
 
 #[test]
-fn a_request_in_doubt_without_a_response_is_unknown_and_never_retried() {
-    let unknown = |answers: Vec<(RequestTag, Result<Answer, Failure>)>| {
+fn a_late_refusal_does_not_repeat_a_request_that_the_log_has_released() {
+    let mut forwarder = in_doubt();
+    forwarder.peer_disconnected(NodeId(1));
+    forwarder.entry_applied(entry(8, 4), false);
+    let second_attempt = 1 << NUMBER_BITS;
+    assert_eq!(send_to_second(&mut forwarder), [second_attempt + 1, second_attempt + 2, 3]);
+
+    forwarder.handle_response(1, LeaderResponse::Declined(Decline::NotLeader), 8);
+    assert_eq!(send_to_second(&mut forwarder), [0; 0]);
+    forwarder.handle_response(second_attempt + 1, LeaderResponse::Decided { index: 8, reply: Bytes::new() }, 8);
+    assert_eq!(forwarder.take_answers(), [(RequestTag(1), Ok(Answer::Decided(Bytes::new())))]);
+}
+
+#[test]
+fn a_request_that_may_be_in_the_log_is_never_retried_without_a_response() {
+    let by_entries = |forwarder: &mut Forwarder| {
+        forwarder.entry_applied(entry(8, 3), true);
+        forwarder.entry_applied(entry(9, 4), false);
+    };
+    let by_snapshot = |forwarder: &mut Forwarder| forwarder.snapshot_installed(entry(9, 4));
+    for catch_up in [by_entries, by_snapshot] {
+        let mut forwarder = in_doubt();
+        catch_up(&mut forwarder);
+        forwarder.peer_disconnected(NodeId(2));
+        assert_eq!((send_to_second(&mut forwarder), forwarder.take_answers()), (vec![], vec![]));
+
+        forwarder.peer_disconnected(NodeId(1));
+        let answers = forwarder.take_answers();
         assert_eq!(answers[0], (RequestTag(1), Err(Failure::Unknown(Reason::LeaderLost))));
         assert_eq!(answers.len(), 3, "the others are of the same stream");
-    };
-    let (mut forwarder, probe) = in_doubt();
-    let (_, second) = forwarder.probe_answered(probe).expect("the number is that of the first probe");
-    assert_eq!(forwarder.take_answers(), [], "refusals may still follow the first probe's response");
-    assert_eq!(forwarder.probe_answered(second.expect("a second probe follows")), Some((NodeId(1), None)));
-    unknown(forwarder.take_answers());
+        assert!(!forwarder.has_unsent());
+    }
+}
+
+#[test]
+fn an_entry_of_a_later_term_in_the_log_proves_nothing_about_the_former_leader() {
+    let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
+    forwarder.post(0, RequestTag(1), StreamId::NONE, decide(), false);
+    forwarder.send(Destination::new(NodeId(1), Term(3), entry(8, 4)), true);
+    forwarder.leader_changed();
+    // The former leader wins term 5, and commits its own entry 8.
+    forwarder.entry_applied(entry(8, 3), true);
+    forwarder.entry_applied(entry(9, 5), false);
     assert!(!forwarder.has_unsent());
-
-    let (mut forwarder, _) = in_doubt();
-    forwarder.peer_disconnected(NodeId(2));
-    assert_eq!(forwarder.take_answers(), []);
-    forwarder.peer_disconnected(NodeId(1));
-    unknown(forwarder.take_answers());
-
-    let (mut forwarder, _) = in_doubt();
-    forwarder.expire(TIMEOUT / 2);
-    unknown(forwarder.take_answers());
 }
 
 #[test]
@@ -126,10 +163,10 @@ fn no_request_overtakes_a_lost_one_in_a_stream_that_is_already_broken() {
             LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
         forwarder.post(0, RequestTag(tag), stream, leader_request, false);
     }
-    assert_eq!(forwarder.send(true).len(), 1, "the second request waits for the window");
+    assert_eq!(forwarder.send(to_first(), true).len(), 1, "the second request waits for the window");
     forwarder.mark_stream_broken(stream);
     forwarder.leader_lost();
-    assert!(forwarder.send(true).is_empty());
+    assert!(forwarder.send(to_first(), true).is_empty());
     let lost = (RequestTag(7), Err(Failure::Unknown(Reason::LeaderLost)));
     let behind = (RequestTag(8), Err(Failure::NotApplied(Reason::StreamBroken)));
     assert_eq!(forwarder.take_answers(), [lost, behind]);

@@ -113,6 +113,7 @@ struct Piece {
 impl<S: Storage> LogWriter<S> {
     /// `layout` must describe the records that `log` holds.
     pub(in crate::shell) fn new(log: Log<S>, layout: Layout, segment_bytes: u64) -> LogWriter<S> {
+        layout.index.lock().live = log.generations();
         LogWriter {
             log,
             layout,
@@ -255,10 +256,13 @@ impl<S: Storage> LogWriter<S> {
     /// # Errors
     /// The log fails. It accepts no more writes afterwards.
     pub fn flush(&mut self) -> Result<Option<Ticket>, AppendError> {
+        self.follow_limit()?;
         let mut written = None;
         while !self.queue.is_empty() {
             let count = self.batch_length();
-            match self.append(count) {
+            let appended = self.append(count);
+            self.layout.index.lock().live = self.log.generations();
+            match appended {
                 Ok(()) => {}
                 Err(AppendError::Full { .. }) if self.purge_ahead()? => continue,
                 Err(AppendError::Full { .. }) => break,
@@ -303,7 +307,14 @@ impl<S: Storage> LogWriter<S> {
     /// # Errors
     /// The log fails. It accepts no more writes afterwards.
     pub fn replenish(&mut self) -> Result<(), AppendError> {
+        self.follow_limit()?;
         self.log.replenish()
+    }
+
+    /// Passes the member's limit for the files on to the log.
+    fn follow_limit(&mut self) -> Result<(), AppendError> {
+        let limit = self.layout.index.lock().files_bytes;
+        limit.map_or(Ok(()), |bytes| self.log.limit_files(bytes))
     }
 
     fn half_a_segment(&self) -> usize {
@@ -441,7 +452,8 @@ impl<S: Storage> LogWriter<S> {
     fn purge(&mut self, base: Index) -> Result<(), AppendError> {
         let Some((base_record, _)) = self.layout.base else { return Ok(()) };
         let Some(keep_from) = self.layout.keep_from(base, base_record) else { return Ok(()) };
-        if self.log.purgeable(keep_from) == 0 {
+        let purgeable = self.log.purgeable(keep_from);
+        if purgeable == 0 {
             return Ok(());
         }
         if let Some((_, lost)) = self.layout.missing.filter(|&(at, _)| at < keep_from) {
@@ -449,7 +461,10 @@ impl<S: Storage> LogWriter<S> {
             let at = self.log.append(&[Append { group: GROUP, parts: &[&record] }])?;
             self.layout.add_missing(at, lost);
         }
-        self.log.purge(keep_from)?;
+        self.layout.index.lock().live.start += purgeable as u64;
+        let purged = self.log.purge(keep_from);
+        self.layout.index.lock().live = self.log.generations();
+        purged?;
         self.layout.forget_before(keep_from);
         Ok(())
     }

@@ -55,6 +55,8 @@ pub struct Snapshots<S: Storage> {
     /// Files that are unreadable or of an unsupported format, with their errors. They may be intact, so they stay until
     /// a newer snapshot is saved.
     unread: BTreeMap<String, io::Error>,
+    /// The complete snapshots that must exist.
+    expected: Vec<String>,
     /// Each open [`SnapshotFile`] holds a clone, so the reference count shows whether a transfer is running.
     sent: Arc<()>,
 }
@@ -125,13 +127,14 @@ impl<S: Storage> Snapshots<S> {
             }
         }
         storage.sync_folder()?;
-        Ok(Snapshots::read_only(storage, specs))
+        let expected = complete(&mut storage)?;
+        Ok(Snapshots { expected, ..Snapshots::read_only(storage, specs) })
     }
 
     /// Opens the folder for inspection, without removing or syncing anything.
     #[must_use]
     pub fn read_only(storage: S, specs: Vec<TableSpec>) -> Snapshots<S> {
-        Snapshots { storage, specs, unread: BTreeMap::new(), sent: Arc::default() }
+        Snapshots { storage, specs, unread: BTreeMap::new(), expected: Vec::new(), sent: Arc::default() }
     }
 
     /// Loads the snapshot with this file name.
@@ -189,6 +192,7 @@ impl<S: Storage> Snapshots<S> {
         {
             obsolete.append(&mut others);
         }
+        self.expected.retain(|name| !obsolete.contains(name));
         for name in &obsolete {
             self.storage.remove(name)?;
         }
@@ -319,10 +323,17 @@ impl<S: Storage> Snapshots<S> {
             self.unread.insert(name.to_owned(), problem);
             return Ok(());
         }
+        self.expected.retain(|expected| expected != name);
         crash_site("snapshot.set-aside.before-rename");
         self.storage.rename(name, &format!("{name}{DAMAGED}"))?;
         crash_site("snapshot.set-aside.after-rename");
         self.storage.sync_folder()
+    }
+
+    /// The snapshots that another program has removed. Each is returned once.
+    pub(in crate::shell) fn take_missing(&mut self) -> io::Result<Vec<String>> {
+        let present = complete(&mut self.storage)?;
+        Ok(self.expected.extract_if(.., |name| !present.contains(name)).collect())
     }
 
     /// The names of the `*.damaged` files, the newest last.
@@ -397,6 +408,7 @@ impl<S: Storage> Snapshots<S> {
         let mut kept = self.names()?;
         // During a transfer no file becomes the spare, because the sender may still read it.
         let oldest = kept.drain(..kept.len().saturating_sub(keep)).next_back();
+        self.expected.clone_from(&kept);
         if let Some(oldest) = oldest.filter(|_| keep == KEEP && Arc::strong_count(&self.sent) == 1) {
             self.storage.rename(&oldest, SPARE)?;
             crash_site("snapshot.after-dropping-the-oldest");
@@ -497,6 +509,15 @@ impl Stage {
 /// Whether only a member with a log can have written this file.
 pub(in crate::shell) fn needs_log(name: &str) -> bool {
     name.starts_with(PREFIX) || name == term_starts::FILE
+}
+
+/// The free bytes that the next snapshot needs, if it is as large as the largest and replaces the others.
+pub(in crate::shell) fn room_for_next<S: Storage>(storage: &mut S) -> u64 {
+    // The caller reports an unreadable folder or file when it loads the snapshots.
+    let names = complete(storage).unwrap_or_default();
+    let length = |name: &String| storage.open(name).and_then(|file| storage.length(&file)).ok();
+    let lengths: Vec<u64> = names.iter().filter_map(length).collect();
+    lengths.iter().max().map_or(0, |largest| (2 * largest).saturating_sub(lengths.iter().sum()))
 }
 
 fn unfinished_name(request: &SnapshotRequest) -> String {

@@ -1,4 +1,4 @@
-//! Verification of a snapshot after a failed transfer.
+//! Reports of missing and damaged snapshots, and the verification of a snapshot after a failed transfer.
 //!
 //! The peer may have refused the file because it is damaged. Without this check, the leader would resend it until the
 //! periodic check of all files finds the damage.
@@ -55,6 +55,15 @@ impl Store {
                 return Ok(());
             }
             std::thread::sleep(began.elapsed().min(PAUSE_MAX));
+        }
+    }
+
+    /// Reports the snapshots that another program has removed. This call blocks on the disk.
+    pub(in crate::shell) fn report_missing(&self) {
+        // The scrub reports an unreadable folder.
+        for file in self.with_snapshots(Snapshots::take_missing).unwrap_or_default() {
+            let what = format!("{file} is missing");
+            self.shared.inbox.post(Event::CorruptionFound(Corruption::Snapshot { file, what }));
         }
     }
 

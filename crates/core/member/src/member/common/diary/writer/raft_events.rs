@@ -43,7 +43,7 @@ impl DiaryWriter {
                 self.write(DiaryKind::TransferFailed, text, facts);
             }
             RaftEvent::DiskStalled => {
-                let text = "slow disk: a write exceeded the election timeout. The leader stays, because no other voter can \
+                let text = "slow disk: the log finishes no write. The leader stays, because no other voter can \
                             take over";
                 self.note(DiaryKind::Disk, text.into());
             }

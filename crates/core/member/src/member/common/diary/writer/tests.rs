@@ -148,7 +148,7 @@ fn samples() -> Vec<(RaftEvent, DiaryKind, &'static str)> {
         (
             RaftEvent::DiskStalled,
             Kind::Disk,
-            "slow disk: a write exceeded the election timeout. The leader stays, because no other voter can take over",
+            "slow disk: the log finishes no write. The leader stays, because no other voter can take over",
         ),
         (
             RaftEvent::MembershipAppended { index: Index(8), membership: membership() },
@@ -223,10 +223,7 @@ fn every_cause_has_a_text() {
         (Cause::SnapshotOfLaterTerm(Term(7)), "a snapshot has the later term 7"),
         (Cause::LostMajority { heard: 1, voters: 3 }, "lost the quorum: contact to 1 of 3 voters"),
         (handed_over(TransferCause::Asked), "transferred leadership to m2: requested"),
-        (
-            handed_over(TransferCause::DiskStalled),
-            "transferred leadership to m2: slow disk: a write exceeded the election timeout",
-        ),
+        (handed_over(TransferCause::DiskStalled), "transferred leadership to m2: slow disk: the log finishes no write"),
         (handed_over(TransferCause::Preferred), "transferred leadership to m2: the new leader has a higher priority"),
         (handed_over(TransferCause::Removed), "transferred leadership to m2: the old leader is no longer a voter"),
         (Cause::ReplicationStalled, "its entries reach no quorum"),
