@@ -42,6 +42,8 @@ pub struct Outcome {
     pub losses: Losses,
     /// The longest time in which one client got no service.
     pub gap_seconds: f64,
+    /// The requests of all clients that ended with an error or a timeout.
+    pub failed_requests: usize,
     /// The services that were still missing at the end of the fault.
     pub missing: Vec<String>,
     /// The reason why service or full redundancy did not return after the fault.

@@ -11,7 +11,13 @@ struct Record {
     name: String,
     served_at: Instant,
     longest_gap: Duration,
-    failures: u64,
+    failures: Vec<Instant>,
+}
+
+/// A request that has ended with an error or a timeout.
+pub(super) struct Failure {
+    pub(super) service: String,
+    pub(super) at: Instant,
 }
 
 /// One thing that a client needs, such as acknowledged writes. The client tries it at least once a second.
@@ -31,7 +37,7 @@ impl Service {
 
     /// A request of the client has ended with an error or a timeout.
     pub(crate) fn failed(&self) {
-        locked(&self.meter.0)[self.index].failures += 1;
+        locked(&self.meter.0)[self.index].failures.push(Instant::now());
     }
 
     /// Either of the two.
@@ -48,7 +54,7 @@ impl Meter {
             name: name.to_owned(),
             served_at: Instant::now(),
             longest_gap: Duration::ZERO,
-            failures: 0,
+            failures: Vec::new(),
         });
         Service { meter: self.clone(), index: records.len() - 1 }
     }
@@ -64,8 +70,12 @@ impl Meter {
     }
 
     /// The failed requests since the last call.
-    pub(super) fn take_failures(&self) -> u64 {
-        locked(&self.0).iter_mut().map(|record| std::mem::take(&mut record.failures)).sum()
+    pub(super) fn take_failures(&self) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for record in locked(&self.0).iter_mut() {
+            failures.extend(record.failures.drain(..).map(|at| Failure { service: record.name.clone(), at }));
+        }
+        failures
     }
 
     /// The longest time without any one service since the last call.

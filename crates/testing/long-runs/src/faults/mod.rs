@@ -155,7 +155,8 @@ fn run_lab(results: &Results, system: &System, side: Side, scenarios: &[Scenario
         let title = format!("{title} {}", scenario.name);
         let (outcome, _) = trial.run(scenario, 0, system.hold).context(title.clone())?;
         std::fs::write(results.file(system, side, scenario), serde_json::to_vec(&outcome)?)?;
-        say(&format!("{title}: {outcome}; {} checked; status {:?}", outcome.losses.checked, outcome.problems))?;
+        let counts = format!("{} failed requests; {} checked", outcome.failed_requests, outcome.losses.checked);
+        say(&format!("{title}: {outcome}; {counts}; status {:?}", outcome.problems))?;
         if scenario.destroys_data || outcome.not_recovered.is_some() {
             break;
         }

@@ -86,6 +86,11 @@ impl Scenario {
 pub(super) const OF_MEMBERS: &[Scenario] = &[
     Scenario::restart("leader-killed", |lab, at| lab.kill(&at.members[..1])).must_serve(),
     Scenario::new("leader-paused", |lab, at| lab.pause(at.members[0])),
+    Scenario::new("leader-short-pause", |lab, at| briefly(lab, at.members[0], Lab::pause, 700)).hold(5).must_serve(),
+    Scenario::new("leader-long-pause", |lab, at| briefly(lab, at.members[0], Lab::pause, 3_000)).hold(5).must_serve(),
+    Scenario::new("leader-short-stall", |lab, at| briefly(lab, at.members[0], Lab::stall_syncs, 2_000))
+        .hold(5)
+        .must_serve(),
     Scenario::restart("leader-restarted", |lab, at| restart(lab, at.members[0])).hold(10).must_serve(),
     Scenario::new("leader-cut", |lab, at| lab.cut(&at.members[..1], &MEMBERS, Cut::Whole)),
     Scenario::new("leader-one-way", |lab, at| lab.cut(&MEMBERS, &at.members[..1], Cut::OneWay)),
@@ -157,6 +162,18 @@ pub(super) fn of(system: &System) -> Vec<Scenario> {
         }
     }
     all
+}
+
+/// A fault that ends by itself after this time.
+fn briefly(
+    lab: &mut Lab,
+    host: Host,
+    fault: fn(&mut Lab, Host) -> anyhow::Result<()>,
+    milliseconds: u64,
+) -> anyhow::Result<()> {
+    fault(lab, host)?;
+    sleep(Duration::from_millis(milliseconds));
+    lab.heal()
 }
 
 fn restart(lab: &mut Lab, host: Host) -> anyhow::Result<()> {

@@ -83,6 +83,7 @@ impl Trial {
         let meter = self.lab.meter.clone();
         let (running, ended) = channel::<()>();
         meter.take_longest_gap();
+        meter.take_failures();
         let observer = (self.side == Side::Conclave).then(|| std::thread::spawn(move || observe(&meter, &ended)));
 
         (scenario.inject)(&mut self.lab, &roles)?;
@@ -101,6 +102,7 @@ impl Trial {
         let settled = if scenario.destroys_data { Ok(()) } else { self.settled(workload).map(drop) };
         let served = self.served(WAIT_TIMEOUT / 2);
         outcome.gap_seconds = self.lab.meter.take_longest_gap().as_secs_f64();
+        outcome.failed_requests = self.lab.meter.take_failures().len();
         let losses = if served.is_ok() { audit(&mut self.workloads)? } else { Vec::new() };
         outcome.losses = losses.iter().copied().sum();
         outcome.not_recovered = served.and(settled).err().map(|error| format!("{error:#}"));

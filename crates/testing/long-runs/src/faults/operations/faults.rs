@@ -131,8 +131,13 @@ pub(super) fn disk_fills(step: &mut Step) -> anyhow::Result<()> {
     step.site.run(&format!("mount -o remount,size=4g {disk}")).map(drop)
 }
 
+/// Too short for an election.
+pub(super) fn short_pause(step: &mut Step) -> anyhow::Result<()> {
+    step.site.on(step.node, "pkill -STOP conclave; sleep 0.7; pkill -CONT conclave").map(drop)
+}
+
 pub(super) fn pause(step: &mut Step) -> anyhow::Result<()> {
-    step.site.on(step.node, &format!("pkill -STOP conclave; sleep {}; pkill -CONT conclave", STALL.as_secs())).map(drop)
+    step.site.on(step.node, "pkill -STOP conclave; sleep 3; pkill -CONT conclave").map(drop)
 }
 
 /// The member's clock is an hour ahead, until NTP steps it back.

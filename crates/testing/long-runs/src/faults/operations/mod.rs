@@ -5,8 +5,9 @@
 //! | [`site`], [`prometheus`], [`clock`] | the machines, DNS and the share; the alerts; a member's wall clock |
 //! | [`clients`], [`sidecar`] | the lab's checked clients, and their TLS and logins |
 //! | [`year`], [`tasks`], [`faults`], [`manual`] | the list of operations, their steps, and the manual's commands |
-//! | [`tally`] | the counts and the table |
+//! | [`tally`], [`absences`] | the counts and the table; the failures that a stopped member explains |
 
+mod absences;
 mod clients;
 mod clock;
 mod faults;
@@ -26,6 +27,7 @@ use anyhow::{Context as _, ensure};
 use clap::Parser as _;
 use test_kit::{Random, Wait};
 
+use self::absences::Probes;
 use self::clients::Clients;
 use self::site::{FILE, NODES, Site};
 use self::tally::Tally;
@@ -212,11 +214,16 @@ fn perform(operation: &Operation, node: u8, site: &mut Site, clients: &mut Clien
     meter.take_longest_gap();
     meter.take_failures();
     let begin = SystemTime::now();
+    let probes = Probes::start(site)?;
 
     let mut step = Step { site, node, justified: Vec::new(), tally: Tally::default() };
     let ended = (operation.perform)(&mut step).and_then(|()| step.site.whole()).and_then(|_| clients.served_again());
     let Step { site, justified, mut tally, .. } = step;
-    tally.failed_requests = meter.take_failures();
+    let absences = probes.finish()?;
+    let failures = meter.take_failures();
+    tally.failed_requests = failures.len();
+    tally.unexplained = failures.into_iter().filter(|it| !absences.explain(it)).map(|it| it.service).collect();
+    tally.exception = operation.exception;
     tally.longest_wait = meter.take_longest_gap();
 
     match ended {

@@ -52,9 +52,11 @@ pub(super) fn close_protocols(step: &mut Step) -> anyhow::Result<()> {
     step.site.restart(&[node])
 }
 
+/// Several in a row, so that some meet a write in flight.
 pub(super) fn hand_over(step: &mut Step) -> anyhow::Result<()> {
-    let [_, follower, _] = step.site.whole()?;
-    step.site.run(&format!("conclave member lead m{follower} --admin node1:7281")).map(drop)
+    step.site
+        .run("for n in 1 2 3 1 2 3 1 2 3; do conclave member lead m$n --admin node1:7281; sleep 0.3; done")
+        .map(drop)
 }
 
 pub(super) fn rolling_restart(step: &mut Step) -> anyhow::Result<()> {

@@ -8,14 +8,24 @@ pub(super) struct Operation {
     pub(super) perform: fn(&mut Step) -> anyhow::Result<()>,
     /// It is part of the gate of a release.
     pub(super) is_guard: bool,
+    /// The reason why a request may fail although its client's own member and a majority run.
+    pub(super) exception: Option<&'static str>,
 }
 
+impl Operation {
+    const fn except(self, reason: &'static str) -> Operation {
+        Operation { exception: Some(reason), ..self }
+    }
+}
+
+const DEAD_LEADER: &str = "only the dead leader knew the outcome of the writes that it had got";
+
 const fn operation(name: &'static str, perform: fn(&mut Step) -> anyhow::Result<()>) -> Operation {
-    Operation { name, perform, is_guard: false }
+    Operation { name, perform, is_guard: false, exception: None }
 }
 
 const fn guard(name: &'static str, perform: fn(&mut Step) -> anyhow::Result<()>) -> Operation {
-    Operation { name, perform, is_guard: true }
+    Operation { name, perform, is_guard: true, exception: None }
 }
 
 /// It stands first, because the clients of its protocol start behind it.
@@ -41,8 +51,8 @@ pub(super) const ALL: &[Operation] = &[
     operation("reboot", faults::reboot),
     operation("reboot-in-turn", faults::reboot_in_turn),
     operation("power-cut", faults::power_cut),
-    operation("crash", faults::crash),
-    guard("machine-stays-off", faults::machine_stays_off),
+    operation("crash", faults::crash).except(DEAD_LEADER),
+    guard("machine-stays-off", faults::machine_stays_off).except(DEAD_LEADER),
     guard("dns-late", faults::dns_late),
     operation("dns-hangs", faults::dns_hangs),
     operation("address-late", faults::address_late),
@@ -53,9 +63,10 @@ pub(super) const ALL: &[Operation] = &[
     operation("share-fails", faults::share_fails),
     operation("disk-stalls", faults::disk_stalls),
     operation("disk-fills", faults::disk_fills),
-    operation("pause", faults::pause),
+    operation("short-pause", faults::short_pause),
+    operation("pause", faults::pause).except("the clients give up after two seconds, before the paused member answers"),
     operation("clock-steps", faults::clock_steps),
-    operation("quota-fills", faults::quota_fills),
+    operation("quota-fills", faults::quota_fills).except("a full quota refuses writes"),
     // It stands last, because the run cannot go on if it fails.
-    operation("replace-machine", tasks::replace_machine),
+    operation("replace-machine", tasks::replace_machine).except(DEAD_LEADER),
 ];
