@@ -18,13 +18,16 @@ pub(crate) struct Arguments {
 
 #[derive(clap::Subcommand)]
 enum Task {
-    /// Print all log records with their changes. `--json` adds the values
+    /// Print all log records with their changes
     Dump {
         #[command(flatten)]
         target: Target,
         /// First record to print
         #[arg(long, value_name = "SEQUENCE", default_value_t = 0)]
         from: u64,
+        /// Also print the stored values, which can contain passwords
+        #[arg(long, requires = "json")]
+        values: bool,
     },
     /// Check all checksums, and report the error that a start would report
     Verify {
@@ -45,11 +48,14 @@ struct Target {
 
 /// Prints what was asked for. An error if the log is damaged.
 pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let (target, from, dumping) = match arguments.task {
-        Task::Dump { target, from } => (target, from, true),
-        Task::Verify { target } => (target, 0, false),
+    let (target, from, dumping, values) = match arguments.task {
+        Task::Dump { target, from, values } => (target, from, true, values),
+        Task::Verify { target } => (target, 0, false, false),
     };
-    let tell = |line: LogLine| {
+    let tell = |mut line: LogLine| {
+        if !values {
+            line.entries.iter_mut().flat_map(|entry| &mut entry.changes).for_each(|change| change.value = None);
+        }
         let wanted = dumping && line.sequence.is_none_or(|sequence| sequence >= from) || line.what == "damage";
         if wanted {
             terminal::print(&if target.json { format!("{}\n", json(&line)) } else { describe(&line) });

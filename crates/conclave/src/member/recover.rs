@@ -250,7 +250,7 @@ fn data_loss_warnings(history: &History, survivors: &[Survivor]) -> Vec<String> 
     let mut warnings = Vec::new();
     if let Some(LostEntries { first, last, intact }) = history.lost {
         warnings.push(format!(
-            "  entries {first} to {last}: no folder continues the log. {intact} of them are intact, and `conclave log dump --json` prints \
+            "  entries {first} to {last}: no folder continues the log. {intact} of them are intact, and `conclave log dump --json --values` prints \
              those. Add other data folders with --survivor\n"
         ));
     }

@@ -124,7 +124,7 @@ impl Display for DataLoss {
                 out,
                 "the leader lacks acknowledged writes up to log entry {last}: a member was started from an old copy of its data \
                  folder, or has lost the end of its log. This member keeps the writes, and serves no client. Save its data folder \
-                 before you replace it: `conclave log dump --json` prints them"
+                 before you replace it: `conclave log dump --json --values` prints them"
             ),
         }
     }

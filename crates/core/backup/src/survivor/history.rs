@@ -166,7 +166,7 @@ fn read<S: Storage>(survivors: &mut [Survivor<S>], span: Span) -> io::Result<Ent
         if let Some(position) = known.iter().zip(read.iter()).position(|(one, other)| one != other) {
             return Err(io::Error::other(format!(
                 "{name} and {} have different histories from log entry {} on: a member was started from an old copy of its data \
-                 folder. Leave one of them out, and keep its folder: `conclave log dump --json` prints its writes",
+                 folder. Leave one of them out, and keep its folder: `conclave log dump --json --values` prints its writes",
                 identity.name,
                 first.index.0 + position as u64
             )));

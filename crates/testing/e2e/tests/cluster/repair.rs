@@ -108,7 +108,7 @@ fn an_entry_without_an_intact_copy_is_named_and_all_folders_give_the_entries_bef
     admin::ask_until(&first.admin, "the size", |status| status["disk"]["set_aside_bytes"].as_u64() > Some(0)).unwrap();
     ALL.into_iter().for_each(|name| ensemble.kill(name).unwrap());
     assert!(well(&["log", "dump", "--data", text(&first.data)]).contains(&keys[3]));
-    assert!(well(&["log", "dump", "--json", "--data", text(&first.data)]).contains(&value_of(&keys[3])));
+    assert!(well(&["log", "dump", "--json", "--values", "--data", text(&first.data)]).contains(&value_of(&keys[3])));
 
     let others = [&second, &third].map(|member| ["--survivor", text(&member.data)]).concat();
     let told = well(&[&["member", "recover-majority", "--yes", "--config", text(&first.config)], &others[..]].concat());
