@@ -159,6 +159,13 @@ impl Consensus {
         tag
     }
 
+    /// Whether this member leads, and may append requests now. A leader proposes nothing behind the entry that removes it,
+    /// because it would never learn the fate of such entries.
+    pub(super) fn may_propose(&self) -> bool {
+        let is_voter = |id: NodeId| self.raft.membership().is_voter(id);
+        self.raft.accepts_proposals() && self.soft_state().leader.is_some_and(is_voter)
+    }
+
     /// Transfers the leadership and notes the reason in the diary, if this member still leads.
     pub(super) fn give_way(&mut self, environment: &mut Environment, to: NodeId, reason: String, is_leading: bool) {
         if is_leading {

@@ -203,7 +203,7 @@ impl Member {
         let may_decide = self.cluster.state.ensemble_id() != 0;
         for round in 0.. {
             // Raft accepts no proposal during a leadership transfer, so the requests stay in the backlog, in order.
-            if may_decide && self.consensus.raft().accepts_proposals() {
+            if may_decide && self.consensus.may_propose() {
                 if round == ENTRIES_PER_TURN {
                     break;
                 }
@@ -244,7 +244,7 @@ impl Member {
     /// Lets the active leader make decisions, if Raft accepts proposals.
     fn with_context(&mut self, now: Now, work: impl FnOnce(&mut Leader, &mut DecisionContext<'_>)) {
         let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
-        if !consensus.raft().accepts_proposals() {
+        if !consensus.may_propose() {
             return;
         }
         let low_space = storage.space.low_space(environment, consensus, connections);

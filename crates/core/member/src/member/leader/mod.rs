@@ -220,7 +220,7 @@ impl Leader {
             leading.release_reads();
         }
         let tag = consensus.new_tag();
-        match leading.next_raft_request(consensus.raft().accepts_proposals(), tag) {
+        match leading.next_raft_request(consensus.may_propose(), tag) {
             Some(RaftRequest::Propose(batch)) => {
                 let bytes = batch.bytes().len();
                 let last = consensus.raft().last().index;
@@ -252,7 +252,7 @@ impl Leader {
         let more =
             leading.has_work(&environment.protocols, &environment.options.limits, now, environment.clock.awake());
         self.gathers_until = leading.gathers_until(&environment.options.limits, now);
-        environment.needs_next_turn = more && may_decide && consensus.raft().accepts_proposals();
+        environment.needs_next_turn = more && may_decide && consensus.may_propose();
         declined
     }
 

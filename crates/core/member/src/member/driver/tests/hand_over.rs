@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft::{Lane, NodeId};
 
 use super::{Answer, Ask, Ensemble, Event, Limits, RequestTag, SHELF, STREAM};
-use crate::Timing;
+use crate::{MembershipChange, Timing};
 
 const TICK: Duration = Duration::from_millis(10);
 
@@ -101,6 +101,30 @@ fn a_leader_commits_and_answers_before_it_hands_over() {
     ensemble.pass(TICK);
     assert_eq!(ensemble.leader(), successor);
     ensemble.assert_done(&[accepted, later[0], later[1]], revision + 3);
+}
+
+#[test]
+fn a_leader_that_removes_itself_leaves_no_write_in_flight() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
+    let revision = ensemble.revision();
+    let now = ensemble.now;
+    let removal = Event::Change { tag: RequestTag(999), change: MembershipChange::Remove { id: leader } };
+    ensemble.seats.get_mut(&leader).expect("the member exists").member.step(now, removal);
+
+    // One write reaches the leader in each turn of the change.
+    let mut tags = Vec::new();
+    for tag in 100..110 {
+        let request = Ask::Put(b"key", 1).encode();
+        let submit = Event::Submit { tag: RequestTag(tag), protocol: SHELF, client: 0, stream: STREAM, request };
+        ensemble.seats.get_mut(&follower).expect("the member exists").member.step(now, submit);
+        ensemble.take_turns();
+        tags.push(tag);
+    }
+
+    ensemble.pass(TICK * 20);
+    ensemble.assert_done(&tags, revision + 10);
 }
 
 #[test]
