@@ -99,9 +99,9 @@ impl HistoryBound {
         decider.note(delta, context.awake);
     }
 
-    /// Whether clients may miss young history, because it was compacted for lack of room.
+    /// Whether young history goes for lack of room. While the cause lasts, that repeats within a sixteenth of its age.
     pub(super) fn is_short(&self, limits: &Limits, awake: u64) -> bool {
-        self.cut_young_at.is_some_and(|at| (awake - at) / MILLISECOND < milliseconds(limits.young_history))
+        self.cut_young_at.is_some_and(|at| (awake - at) / MILLISECOND < milliseconds(limits.young_history / 5))
     }
 
     fn is_age_check_due(&mut self, context: &DecisionContext<'_>) -> bool {

@@ -127,7 +127,7 @@ pub(super) fn disk_stalls(step: &mut Step) -> anyhow::Result<()> {
 pub(super) fn disk_fills(step: &mut Step) -> anyhow::Result<()> {
     let disk = format!("/run/machines/node{}/disk", step.node);
     step.site.run(&format!("mount -o remount,size=$(($(df --output=used -m {disk} | tail -1) + 1))m {disk}"))?;
-    step.await_alert(&["disk_nearly_full", "disk_full", "ConclaveDiskFull"], &[])?;
+    step.await_alert(&["disk_nearly_full", "disk_full", "ConclaveDiskFull"], &["short_history"])?;
     step.site.run(&format!("mount -o remount,size=4g {disk}")).map(drop)
 }
 
@@ -165,6 +165,6 @@ pub(super) fn quota_fills(step: &mut Step) -> anyhow::Result<()> {
         done
         grep 'database space exceeded' .refusal",
     )?;
-    step.await_alert(&["quota", "ConclaveQuota"], &["ConclaveRefusals"])?;
+    step.await_alert(&["quota", "ConclaveQuota"], &["ConclaveRefusals", "short_history"])?;
     step.site.run("etcd_as_root del --prefix jobs/").map(drop)
 }

@@ -151,6 +151,8 @@ pub(super) fn add_and_remove_member(step: &mut Step) -> anyhow::Result<()> {
 }
 
 pub(super) fn replace_machine(step: &mut Step) -> anyhow::Result<()> {
+    // The machine is dead until its replacement runs, which can take longer than the quickened rules wait.
+    step.justified.extend(["ConclaveMemberDown", "ConclavePeerDisconnected"]);
     step.site.run("machine off node3; machine wipe node3")?;
     step.site.set_up_machine(3)?;
     step.site.run(&recipe("machines", "Replace a machine")?)?;

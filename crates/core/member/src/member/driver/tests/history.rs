@@ -274,7 +274,7 @@ fn young_history_gives_way_to_data_and_the_status_reports_that() {
     assert!(state.bytes() + state.history_bytes() <= 220_000);
     assert!(reports_short_history(&ensemble));
 
-    ensemble.pass(Duration::from_secs(31));
+    ensemble.pass(Duration::from_secs(7));
     assert!(!reports_short_history(&ensemble));
 }
 
