@@ -124,7 +124,7 @@ fn shown(command: &Command) -> String {
 /// The servers and clients that a long run finds by their paths. Variables name the others.
 fn tools_of(program: &str) -> &'static [Tool] {
     match program {
-        "bench redis" | "replay sentinel" | "upgrade" => &[Tool::Redis],
+        "bench redis" | "faults restarts" | "replay sentinel" | "upgrade" => &[Tool::Redis],
         "train" => &[Tool::Redis, Tool::Utilities],
         "faults" | "soak" => &[Tool::Etcd, Tool::Postgresql, Tool::Redis, Tool::Utilities],
         "operations" => &[Tool::Etcd, Tool::Kafka, Tool::Redis, Tool::RocketMq, Tool::Utilities],
@@ -157,7 +157,9 @@ pub(crate) fn with_peers(root: &Path, program: &str) -> anyhow::Result<Command> 
         "bench nacos" => run_it.env("CONCLAVE_RNACOS", pinned::nacos::rnacos(root)?),
         "oracle eureka" | "bench eureka" => run_it.env("CONCLAVE_EUREKA_SERVER", pinned::eureka_server(root)?),
         "screenshots" => run_it.env("CONCLAVE_AXE", pinned::axe(root)?),
-        "replay sentinel" => run_it.env("CONCLAVE_VALKEY", pinned::redis::server(root, pinned::redis::VALKEY)?),
+        "faults restarts" | "replay sentinel" => {
+            run_it.env("CONCLAVE_VALKEY", pinned::redis::server(root, pinned::redis::VALKEY)?)
+        }
         "h2spec" => run_it.env("CONCLAVE_H2SPEC", pinned::h2spec(root)?),
         "kubernetes" => run_it.env("CONCLAVE_KUBERNETES", pinned::kubernetes(root)?),
         "chart" => {
@@ -241,6 +243,16 @@ const LAB: [&str; 5] = [
 
 /// `cargo xtask faults`: the fault lab, with the server of this tree or of a commit.
 pub(crate) fn faults(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    if let Some((first, rest)) = arguments.split_first()
+        && first == "restarts"
+    {
+        let server = commit.map(|commit| old_server::built(root, commit, "dev")).transpose()?;
+        return run(
+            root,
+            with_peers(root, "faults restarts")?.envs(server.map(|path| ("CONCLAVE_BINARY", path))).args(rest),
+        );
+    }
+
     let mut run_it = with_brokers(root, "faults")?;
     let lab = fingerprint::of_sources(root, |file| LAB.iter().any(|prefix| file.starts_with(prefix)))?;
     run_it.env("CONCLAVE_LAB_FINGERPRINT", lab);

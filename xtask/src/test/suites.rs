@@ -353,6 +353,7 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("faults-nacos", "faults nacos").with_root(),
     long_run("faults-eureka", "faults eureka").with_root(),
     long_run("faults-sentinel", "faults sentinel").with_root(),
+    long_run("faults-restarts", "faults restarts"),
     long_run("faults-redis", "faults redis").with_root(),
     long_run("faults-postgresql", "faults postgresql").with_root(),
     long_run("operations", "operations").programs(OPERATIONS).with_root(),

@@ -37,7 +37,7 @@ pub(crate) fn explain(state: &State, name: &str) -> Result<Explanation, UnknownS
     let mut explanation = Explanation::new(summary, decisions);
     let present =
         [topology.failover.as_ref().map(failover), last_change(topology), mode(topology), Some(replicas(topology))];
-    explanation.answer.splice(1..1, present.into_iter().flatten().chain(provisional(name, topology)));
+    explanation.answer.splice(1..1, present.into_iter().flatten().chain(held(name, topology)));
     Ok(explanation)
 }
 
@@ -68,8 +68,8 @@ fn last_change(topology: &Topology) -> Option<String> {
     topology.last_reason.map(|_| format!("The last failover began because {}.", cause(topology.last_reason())))
 }
 
-/// The held servers with the commands that decide, or the wait for the former master.
-fn provisional(name: &str, topology: &Topology) -> Vec<String> {
+/// The held servers with the commands that decide.
+fn held(name: &str, topology: &Topology) -> Vec<String> {
     let keep = |Server { address, .. }: &Server| format!("SENTINEL KEEP {name} {} {}", address.host, address.port);
     let mut sentences = Vec::new();
     for (server, data) in topology.held().take(LISTED_MAX) {
@@ -78,10 +78,6 @@ fn provisional(name: &str, topology: &Topology) -> Vec<String> {
     }
     if !sentences.is_empty() {
         sentences.push(format!("To keep the master and erase the held data, send {}.", keep(&topology.master)));
-    } else if topology.provisional.is_some() {
-        sentences.push(
-            "The last failover is provisional: a server that returns with data of its own keeps them.".to_owned(),
-        );
     }
     sentences
 }
@@ -140,10 +136,8 @@ pub(crate) fn observed(observed: &SetObservations) -> Vec<String> {
             server.error.as_ref()?.trim_end_matches('.')
         ))
     });
-    let second = observed
-        .second_master
-        .iter()
-        .map(|address| format!("{address} should be held, but rejects the command and still takes writes."));
+    let second =
+        observed.second_master.iter().map(|address| format!("{address} rejects SLAVEOF, and still takes writes."));
     obstacle
         .chain(present_keys(observed))
         .chain(second)

@@ -32,9 +32,9 @@ settings::section! {
         read_timeout: Duration = milliseconds(500) => Time(milliseconds(10), seconds(3600));
         /// `down-after-milliseconds` of a new set: the time after which a silent server is down. Redis's default is 30 s.
         down_after: Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));
-        /// Replace a stopped master at once if a replica is in step.
+        /// Replace a master whose port refuses connections at once, if a replica is in step.
         /// With false, each master has `down-after-milliseconds` to return, as under Sentinel.
-        fast_failover: bool = true => Flag;
+        fast_failover: bool = false => Flag;
         /// Time that a planned failover waits for a replica to catch up, while writes are paused. Beyond it the master stays.
         catch_up_timeout: Duration = seconds(5) => Time(milliseconds(100), seconds(3600));
         /// Time after which a replica that is down leaves its set.
@@ -51,7 +51,6 @@ impl Settings {
             parallel_syncs: usize::try_from(set.parallel_syncs).unwrap_or(usize::MAX),
             fence: set.fence,
             fast_failover: self.fast_failover,
-            sets: u32::MAX,
             replicas_max: self.replicas,
             catch_up_timeout: self.catch_up_timeout,
             forget_after: self.forget_after,

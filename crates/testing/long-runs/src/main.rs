@@ -45,6 +45,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("compare floor", || compare::floor::member::main().report()),
     ("compare", || compare::main().report()),
     ("failover", || failover::main().report()),
+    ("faults restarts", || faults::restarts::main().report()),
     ("faults", || faults::main().report()),
     ("h2spec", || h2spec::main().report()),
     ("kubernetes", || kubernetes::main().report()),

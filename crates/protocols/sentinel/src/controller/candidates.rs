@@ -9,6 +9,8 @@ use super::{Address, Controller, Failover, Info, Link, Phase, Reason, Server};
 pub(crate) const DEFAULT_PRIORITY: u32 = 100;
 /// A server that rejected its promotion is passed over for this time.
 const REJECTED_FOR: Duration = Duration::from_secs(30);
+/// The flaw of a replica that Sentinel would refuse too.
+const STALE: &str = "had no link for 9 times down-after-milliseconds";
 
 /// How a server's data relate to the master's. Offsets compare only within one history, so this comes first in the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,9 +28,13 @@ pub(super) struct Candidate<'a> {
     pub(super) history: History,
     /// It has its data from its own disk, and no link since.
     pub(super) has_restarted: bool,
+    /// The reason why it is known to lack much of the master's data.
+    pub(super) outdated: Option<&'static str>,
+    /// It is a candidate only in place of an empty server.
+    is_stale: bool,
     was_lagging: bool,
     priority: u32,
-    pub(super) link_down: Duration,
+    link_down: Duration,
 }
 
 impl Candidate<'_> {
@@ -40,14 +46,14 @@ impl Candidate<'_> {
             target: Some(self.address.clone()),
             run_id: self.info.run_id.clone(),
             replication_id: self.info.replication_id.clone(),
-            offset: self.info.position().offset,
+            offset: self.info.reached_offset(),
         }
     }
 }
 
 /// The result of a search for candidates.
 pub(super) struct Candidates<'a> {
-    /// The best first: not held, then least behind, then lowest priority, then highest offset, then lowest run ID.
+    /// The best first: not outdated, then least behind, then lowest priority, then highest offset, then lowest run ID.
     pub(super) ranked: Vec<Candidate<'a>>,
     excluded: Vec<(&'a Address, &'static str)>,
 }
@@ -74,6 +80,12 @@ impl Controller {
                 Err(flaw) => excluded.push((&replica.address, flaw)),
             }
         }
+
+        let mut others = ranked.iter().filter(|candidate| !candidate.is_stale).peekable();
+        let are_others_empty = others.peek().is_some() && others.all(|candidate| !candidate.info.has_keys());
+        let stale = ranked.extract_if(.., |candidate| candidate.is_stale && !are_others_empty);
+        excluded.extend(stale.map(|candidate| (candidate.address, STALE)));
+
         // A new leader does not know when the master failed. The link that broke last tells it.
         let linked = ranked.iter().filter(|candidate| !candidate.has_restarted);
         let least = linked.map(|candidate| candidate.link_down).min().unwrap_or_default();
@@ -84,6 +96,7 @@ impl Controller {
             }
             is_current
         });
+
         let in_step = ranked.iter().filter(|candidate| self.gap(candidate).is_none());
         let in_step_offset = in_step.map(|candidate| candidate.info.applied_offset()).max();
         ranked.sort_by_key(|candidate| {
@@ -95,9 +108,8 @@ impl Controller {
             let offset = Reverse(info.applied_offset());
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
-            // A held server lacks all writes since the failover, whatever its offset is.
-            let is_held = self.topology().replica(candidate.address).is_some_and(|replica| replica.held.is_some());
-            (is_held, candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
+            let outdated = candidate.outdated.map(|_| !info.has_keys());
+            (outdated, candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }
@@ -114,7 +126,7 @@ impl Controller {
         let link = upstream.map(|upstream| upstream.link);
         let link_down = if let Some(Link::DownFor(time)) = link { time } else { Duration::ZERO };
         let is_forced = self.is_forced();
-        let may_be_empty = is_forced || self.are_data_given_up(reason);
+        let may_be_empty = is_forced || matches!(reason, Reason::Refused | Reason::Silent);
         let history = self.history(replica, info, reason).or(may_be_empty.then_some(History::Unknown));
         let history = history.ok_or("does not hold the master's data")?;
         // A master that restarted long ago has taken writes since. A replica that missed them is no better.
@@ -125,42 +137,48 @@ impl Controller {
         let successor = self.successor().filter(|_| reason != Reason::Planned);
         let is_successor = successor == Some(address);
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
+        let is_empty = has_restarted && !info.has_keys();
+        // Only a broken link tells Sentinel that. A restarted master may have even less.
+        let is_stale = replica.is_stale && matches!(link, Some(Link::DownFor(_))) && reason != Reason::Restarted;
+        let was_absent = replica.is_former_master || (replica.needs_repoint && has_restarted);
+        // Sentinel would have found no replica at that time, and would wait for its next attempt.
+        let age = self.now().saturating_sub(observed.process_since);
+        let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
+
+        let defects = [
+            (is_empty, "is empty"),
+            (replica.held.is_some(), "is held"),
+            (was_absent && history != History::Current, "has missed a failover"),
+            (replica.is_stale || (has_restarted && replica.is_lagging), "was away while the master ran"),
+            (has_restarted && is_late, "was away at the end of the master's wait"),
+        ];
         let flaws = [
             (priority == 0, "has priority 0"),
             (info.is_loading, "is loading its data"),
             (upstream.is_some_and(|upstream| upstream.is_syncing), "is in a full synchronization"),
             (info.write_error.is_some(), "refuses writes, because its disk fails"),
-            (has_restarted && !info.has_keys() && !may_be_empty, "is empty, and was never linked since its start"),
-            ((replica.is_stale || is_overtaken) && !is_forced, "had no link for 10 times down-after-milliseconds"),
+            (is_empty && !may_be_empty, "is empty, and was never linked since its start"),
+            (is_overtaken && !is_forced, STALE),
+            (replica.held.is_some() && !is_forced, "is held"),
             (observed.rejected_at.is_some_and(|time| self.now() < time + REJECTED_FOR), "rejected its promotion"),
             (reason == Reason::Planned && !info.is_linked(), "is not linked to the master"),
             (reason == Reason::Planned && history != History::Current, "has not reached the master's replication ID"),
             (successor.is_some() && !is_successor, "is not the new master"),
         ];
-        match flaws.into_iter().find(|(applies, _)| *applies) {
-            Some((_, flaw)) if !is_successor => Err(flaw),
+        match first_of(flaws) {
+            Some(flaw) if !is_successor => Err(flaw),
             _ => Ok(Candidate {
                 address,
                 info,
                 history,
                 has_restarted,
+                outdated: first_of(defects),
+                is_stale: is_stale && !is_forced && !is_successor,
                 was_lagging: replica.is_lagging,
                 priority,
                 link_down,
             }),
         }
-    }
-
-    /// Whether an empty replica may replace the master: no server has shown any data for `failover-timeout`.
-    fn are_data_given_up(&self, reason: Reason) -> bool {
-        let is_without_data = |Server { address, .. }: &Server| {
-            let last = self.observed(address).and_then(|observed| observed.sample.as_ref());
-            last.is_none_or(|last| !last.info.has_keys() && !last.info.is_loading)
-                || self.silence(address) >= self.options().failover_timeout
-        };
-        matches!(reason, Reason::Refused | Reason::Silent)
-            && self.master_silence() >= self.options().failover_timeout
-            && self.topology().replicas.iter().all(is_without_data)
     }
 
     fn history(&self, replica: &Server, info: &Info, reason: Reason) -> Option<History> {
@@ -179,7 +197,9 @@ impl Controller {
             let was_promoted = replica.was_master || info.replicas.iter().any(|listed| listed.is_online);
             let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id)).filter(|_| was_promoted);
             // A former master may have returned, or an operator may have promoted a restarted replica before this leader saw it.
-            let is_last_resort = matches!(reason, Reason::Refused | Reason::Silent) && info.has_keys();
+            let is_last_resort = info.has_keys()
+                && (matches!(reason, Reason::Refused | Reason::Silent)
+                    || (reason == Reason::Restarted && replica.is_former_master));
             return known.or(is_last_resort.then_some(History::Unknown));
         };
         // A restored master has a new replication ID, which the row gets only at the end of the failover.
@@ -192,4 +212,9 @@ impl Controller {
         let is_of_set = topology.contains(&upstream.master) || info.is_detached();
         of(&info.replication_id).or((may_hold_data && is_of_set).then_some(History::Unknown))
     }
+}
+
+/// The first text whose condition holds.
+fn first_of<const N: usize>(texts: [(bool, &'static str); N]) -> Option<&'static str> {
+    texts.into_iter().find_map(|(applies, text)| applies.then_some(text))
 }

@@ -3,11 +3,8 @@
 
 use std::time::Duration;
 
-use super::lag::Kept;
 use super::observed::{Done, Observed};
-use super::{
-    Address, Command, Controller, Failover, Info, MasterData, Phase, Position, Reason, Record, Server, Topology, Turn,
-};
+use super::{Address, Command, Controller, Failover, Info, Phase, Reason, Record, Server, Topology, Turn};
 
 /// The state of a failover's target.
 pub(super) enum Target<'a> {
@@ -55,29 +52,26 @@ impl Controller {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
-        if !self.is_forced() && (self.awaits_master(reason, best) || self.awaits_load(reason)) {
-            self.obstacle =
-                Some(format!("the master may return with more data; SENTINEL FAILOVER ends the wait: {evidence}"));
+
+        if let Some(wait) = self.cause_of_wait(reason, best).filter(|_| !self.is_forced()) {
+            self.obstacle = Some(format!("{wait}; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
         }
-        let kept = if reason == Reason::Restarted { self.kept_by_master(best) } else { Kept::Less };
-        if kept != Kept::Less {
-            // Sentinel may have promoted the replica meanwhile, and would keep its data.
-            let rival = (kept == Kept::Perhaps && self.health().may_be_replaced()).then(|| best.info.position());
-            return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence, rival);
+        if reason == Reason::Restarted && !self.beats_restarted_master(best) {
+            return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence);
         }
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
         let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
         if reason == Reason::Silent && !self.is_forced() && !witnesses.any(|observed| self.is_witness(observed)) {
             return;
         }
+
         let is_too_new = reason == Reason::Unwritable && self.options().has_old_members;
         let failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
         if self.topology().failover.as_ref() != Some(&failover) {
             let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
             let mut topology = self.promoting(failover);
             topology.master.is_down = true;
-            self.begin_provisional(&mut topology, reason, best);
             self.commit(topology, vec![record]);
         }
     }
@@ -93,8 +87,7 @@ impl Controller {
         let obstacle = format!("no replica can replace the master: {evidence}");
         let is_late = self.now().saturating_sub(self.stage().began) >= self.options().failover_timeout;
         if reason == Reason::Restarted && self.restarted_master().is_some() {
-            let rival = self.health().may_be_replaced().then(Position::default);
-            self.keep_restarted_master(since, "no replica can replace it", evidence, rival);
+            self.keep_restarted_master(since, "no replica can replace it", evidence);
         } else if reason == Reason::Demoted && self.is_reverting() {
             self.restore_master();
         } else if self.topology().failover.is_some() && (is_late || !self.topology().is_changing_roles()) {
@@ -122,8 +115,7 @@ impl Controller {
     }
 
     /// Accepts the new process, since no replica has better data. That is final, so slow replicas get their full time.
-    /// With the data of a `rival`, the replicas are held unless the master provably has theirs.
-    fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str, rival: Option<Position>) {
+    fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str) {
         let master = self.observed(&self.topology().master.address).and_then(Observed::info);
         let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
         let is_misled = self.follows_outdated_server(&info);
@@ -134,12 +126,7 @@ impl Controller {
         topology.master.run_id.clone_from(&info.run_id);
         topology.master.is_down = false;
         topology.failover = None;
-        topology.note_replication_id(&info);
-        self.note_master_data(&mut topology, &info);
-        if let Some(branch) = rival {
-            topology.doubt(&self.topology().master, branch, MasterData::Unproven);
-            topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
-        }
+        topology.note_replication_id(&info.replication_id);
         let address = &self.topology().master.address;
         let evidence = format!("{evidence}; {address} has {} keys", info.keys);
         let mut records = vec![Record::new(format!("kept the restarted master {address}"), cause, &evidence)];
@@ -218,14 +205,15 @@ impl Controller {
         }
         // The same holds for a master that has restarted with its data: clients write to it already.
         let has_restarted = self.health().fault().is_some_and(|fault| fault.reason == Reason::Restarted);
-        // A choice that knew of the restart was forced by a command.
-        if has_restarted && failover.reason() != Reason::Restarted && self.awaits_load(Reason::Restarted) {
-            return self.choose();
+        // The promotion changes the target's replication ID, so a choice that knew of the restart is not checked again.
+        if has_restarted && failover.reason() != Reason::Restarted {
+            let is_loading = self.restarted_master().is_some_and(|master| master.is_loading);
+            let has_kept_data = |best| !self.beats_restarted_master(best);
+            if is_loading || self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data) {
+                return self.choose();
+            }
         }
-        let has_kept_data = |best| self.kept_by_master(best) != Kept::Less;
-        if has_restarted && self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data) {
-            return self.choose();
-        }
+
         let master = self.topology().master.address.clone();
         let is_master_heard =
             self.health().fault().is_some() || self.is_heard(&master, 0, self.options().answer_wait());
@@ -252,10 +240,9 @@ impl Controller {
         let mut topology = self.topology().clone();
         topology.master.has_late_clients = true;
         topology.switch_to(address);
-        topology.note_replication_id(info);
+        topology.note_replication_id(&info.replication_id);
         topology.previous_replication_id.clone_from(&info.previous_replication_id);
         topology.last_reason = Some(failover.reason);
-        self.note_master_data(&mut topology, info);
         topology.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
         let action = format!("switched the master from {} to {address}", self.topology().master.address);
         let evidence = format!("{address} reports the role master at offset {}; epoch {}", info.offset, topology.epoch);
@@ -303,12 +290,7 @@ impl Controller {
         topology.failover = None;
         if let Some(info) = self.healthy_master() {
             topology.master.is_down = false;
-            topology.note_replication_id(info);
-            let is_planned =
-                self.topology().failover.as_ref().is_some_and(|failover| failover.reason() == Reason::Planned);
-            if is_planned && self.topology().is_reinstating() {
-                topology.end_provisional();
-            }
+            topology.note_replication_id(&info.replication_id);
         }
         let evidence = format!("{} stays the master", topology.master.address);
         let action = if self.topology().is_reinstating() { "ended the failover" } else { "aborted the failover" };

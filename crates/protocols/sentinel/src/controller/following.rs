@@ -72,7 +72,7 @@ impl Controller {
             let action = format!("switched the master from {} to {}", topology.master.address, named.address);
             records.push(Record::new(action, "other Sentinels made a failover", evidence));
             topology.switch_to(&named.address);
-            topology.note_replication_id(info);
+            topology.note_replication_id(&info.replication_id);
         }
         topology.epoch = self.topology().epoch.max(hello.master_epoch);
         if topology != *self.topology() {

@@ -11,6 +11,8 @@ pub(super) struct Fault {
     pub(super) evidence: String,
     /// The choice of a replica needs answers from this turn or later.
     pub(super) since: Turn,
+    /// Since this time, the master has had this fault or another one.
+    pub(super) began: Duration,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -22,15 +24,11 @@ pub(super) struct Health {
     written_at: Duration,
     /// A replica has linked again since the master's last answer.
     is_cut_off: bool,
-    /// The master's present outage may have lasted for `down_after`, also under earlier leaders.
-    may_be_overdue: bool,
-    /// A replica ran at such a time, so Sentinel may have promoted it.
-    may_be_replaced: bool,
 }
 
 impl Health {
-    pub(super) fn new(is_down: bool, now: Duration) -> Health {
-        Health { may_be_overdue: is_down, written_at: now, ..Health::default() }
+    pub(super) fn new(now: Duration) -> Health {
+        Health { written_at: now, ..Health::default() }
     }
 
     pub(super) fn fault(&self) -> Option<&Fault> {
@@ -47,10 +45,6 @@ impl Health {
 
     pub(super) fn is_cut_off(&self) -> bool {
         self.is_cut_off
-    }
-
-    pub(super) fn may_be_replaced(&self) -> bool {
-        self.may_be_replaced
     }
 
     /// Notes that the master has answered this member.
@@ -77,18 +71,13 @@ impl Health {
         }
     }
 
-    /// Tracks whether Sentinel may have replaced the master during its present outage.
-    pub(super) fn note_outage(&mut self, is_overdue: bool, has_recovered: bool, has_replica: bool) {
-        self.may_be_overdue = is_overdue || (self.may_be_overdue && !has_recovered);
-        self.may_be_replaced = self.may_be_overdue && (self.may_be_replaced || has_replica);
-    }
-
     /// Replaces the fault by this turn's reason and evidence. A fault with the same reason keeps its first turn.
-    pub(super) fn note_fault(&mut self, found: Option<(Reason, String)>, turn: Turn) -> Option<&Fault> {
+    pub(super) fn note_fault(&mut self, found: Option<(Reason, String)>, turn: Turn, now: Duration) -> Option<&Fault> {
         let known = self.fault.take();
         let (reason, evidence) = found?;
+        let began = known.as_ref().map_or(now, |known| known.began);
         let since = known.filter(|known| known.reason == reason).map_or(turn, |known| known.since);
-        Some(self.fault.insert(Fault { reason, evidence, since }))
+        Some(self.fault.insert(Fault { reason, evidence, since, began }))
     }
 
     /// Keeps a stall of this member from counting as silence.

@@ -1,41 +1,12 @@
-//! Lag of replicas: whether a promotion would drop writes that the master's disk holds. Sends no command and changes no row.
-//!
-//! A master that stops may return with all its writes. So only a replica that was in step replaces it at once. Otherwise the master
-//! has `down-after-milliseconds` to return, as under Sentinel. It then stays the master, unless it has lost data.
-//!
-//! Sizes and numbers of keys only choose the master. If they choose a replica, the failover is provisional, and erases nothing.
+//! Lag of replicas: whether a promotion would drop writes that the master had. Sends no command and changes no row.
 
 use std::time::Duration;
 
 use super::candidates::{Candidate, History};
-use super::{AofSize, Controller, Info, Position, Reason, Server};
+use super::{Controller, Server};
 
 /// A replica lags if it needs this time to reach an offset of its master.
 const LAG_LIMIT: Duration = Duration::from_secs(4);
-
-/// The data of a restarted server, beside those that it should have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kept {
-    All,
-    /// Only the number of keys speaks for it.
-    Perhaps,
-    Less,
-}
-
-/// `aof_size` is the size of the server's append-only file before the restart.
-pub(super) fn kept(info: &Info, expected: &Position, aof_size: Option<AofSize>) -> Kept {
-    let all_if = |has_all| if has_all { Kept::All } else { Kept::Less };
-    let has_other_history = !info.previous_replication_id.is_empty() && !expected.replication_id.is_empty();
-    match (info.offset_in(&expected.replication_id), aof_size.and_then(|size| Some((size.later(info)?, size.polled)))) {
-        // From Redis 7 on, a master takes the offset from its RDB file.
-        (Some(offset), _) => all_if(offset >= expected.offset),
-        (None, Some((bytes, before))) => all_if(bytes >= before),
-        _ if has_other_history || (info.has_loaded_nothing && expected.keys > 0) => Kept::Less,
-        // Clients write to an empty master at once, so a few keys mean nothing.
-        _ if info.keys.saturating_mul(2) < expected.keys => Kept::Less,
-        _ => Kept::Perhaps,
-    }
-}
 
 /// The progress of one replica, while the master is healthy.
 #[derive(Clone, Debug, Default)]
@@ -90,47 +61,5 @@ impl Controller {
         } else {
             (candidate.history == History::Previous).then(|| format!("{address} was behind when the master failed"))
         }
-    }
-
-    /// Whether the candidate counts as behind. No poll can rule that out: the link may have closed after the last one.
-    fn is_behind(&self, candidate: &Candidate<'_>) -> bool {
-        self.gap(candidate).is_some() || (!self.options().fast_failover && self.successor() != Some(candidate.address))
-    }
-
-    /// Whether the master still has time to return with the writes that the candidate lacks.
-    pub(super) fn awaits_master(&self, reason: Reason, candidate: &Candidate<'_>) -> bool {
-        // After a power cut, the master may only be the last server that starts.
-        let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
-        let is_new =
-            started.is_some_and(|one| self.now().saturating_sub(one.process_since) < self.options().down_after);
-        self.is_behind(candidate)
-            && match reason {
-                Reason::Refused | Reason::Silent => is_new || !self.is_master_overdue(),
-                Reason::Restarted => self.restarted_master().is_some_and(|master| master.is_loading),
-                Reason::Planned | Reason::Demoted | Reason::Unwritable => false,
-            }
-    }
-
-    /// Whether the restarted master loads its append-only file. Clients are connected to it, and write once it is done.
-    pub(super) fn awaits_load(&self, reason: Reason) -> bool {
-        let is_durable = self.master_sample().is_some_and(|sample| sample.info.aof_bytes.is_some());
-        is_durable && reason == Reason::Restarted && self.restarted_master().is_some_and(|master| master.is_loading)
-    }
-
-    /// The last answer from the master's address, unless it comes from a server of another set.
-    pub(super) fn restarted_master(&self) -> Option<&Info> {
-        let sample = self.observed(&self.topology().master.address)?.sample.as_ref()?;
-        (!sample.is_foreign).then_some(&sample.info)
-    }
-
-    /// The data of the restarted master, beside the candidate's. It may be empty, or come from an old disk.
-    pub(super) fn kept_by_master(&self, candidate: &Candidate<'_>) -> Kept {
-        let master = self.restarted_master().filter(|master| !master.is_loading);
-        let Some(master) = master.filter(|_| self.successor() != Some(candidate.address)) else { return Kept::Less };
-        let mut expected = candidate.info.position();
-        if candidate.history != History::Current {
-            expected.replication_id.clear();
-        }
-        kept(master, &expected, self.master_sample().and_then(|sample| AofSize::of(&sample.info)))
     }
 }

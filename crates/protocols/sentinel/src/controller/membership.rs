@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::iter::once;
 use std::time::Duration;
 
-use super::observed::Observed;
-use super::{Address, Command, Controller, Info, Link, MasterData, Mode, Position, Reason, Record, Server, Topology};
+use super::observed::{Done, Observed};
+use super::restarts::erased;
+use super::{Address, Command, Controller, Info, Link, Mode, Reason, Record, Server, Topology};
 
 /// A new process without a sign of its set waits this long, as in Sentinel. Meanwhile another set may claim it.
 const CLAIM_WAIT: Duration = Duration::from_secs(8);
@@ -70,6 +71,10 @@ impl Controller {
             self.options().fence || (self.topology().has_fence && !self.topology().servers().all(is_lifted));
         self.note_outside_replicas(&mut draft.topology);
         self.note_rewrites(&mut draft);
+        self.note_ips(&mut draft.topology);
+        if draft.topology.held().next().is_none() {
+            draft.topology.provisional = None;
+        }
         if self.options().has_old_members {
             draft.topology.drop_health();
         }
@@ -108,12 +113,21 @@ impl Controller {
         }
     }
 
-    /// A server that should be held, and that stays a master because it rejects the command.
+    fn note_ips(&self, topology: &mut Topology) {
+        for server in once(&mut topology.master).chain(&mut topology.replicas) {
+            if let Some(ip) = self.info(server).and_then(|info| info.ip) {
+                server.last_ip = ip.to_string();
+            }
+        }
+    }
+
+    /// A server that stays a second master, because it rejects `SLAVEOF`.
     pub(crate) fn second_master(&self) -> Option<&Address> {
+        let is_rejected =
+            |done: &Done| matches!(done.command, Command::Hold | Command::Repoint(_)) && done.error.is_some();
         let is_second = |replica: &&Server| {
             let done = self.observed(&replica.address).and_then(|observed| observed.done.as_ref());
-            self.info(replica).is_some_and(Info::is_master)
-                && done.is_some_and(|done| done.command == Command::Hold && done.error.is_some())
+            self.info(replica).is_some_and(Info::is_master) && done.is_some_and(is_rejected)
         };
         self.topology().replicas.iter().find(is_second).map(|replica| &replica.address)
     }
@@ -127,7 +141,7 @@ impl Controller {
             }
             let is_master = info.run_id == topology.master.run_id && info.is_master();
             if is_master && !info.is_loading && !topology.is_changing_roles() {
-                topology.note_replication_id(info);
+                topology.note_replication_id(&info.replication_id);
             }
         }
         let master = &mut topology.master;
@@ -180,12 +194,6 @@ impl Controller {
                 next.run_id.clone_from(&info.run_id);
                 next.was_master = false;
                 next.is_down = false;
-                // A former master must refuse writes. With unknown replicas it may be a stranger, so it keeps its data.
-                if info.is_master() && !info.replicas.is_empty() && !self.has_sign_of_set(replica, info) {
-                    let branch =
-                        Position { replication_id: self.topology().replication_id.clone(), ..Position::default() };
-                    draft.topology.doubt(replica, branch, MasterData::Intact);
-                }
             } else {
                 next.is_down = true;
             }
@@ -200,23 +208,24 @@ impl Controller {
             };
             if next.is_down { note("lost", cause) } else { note("regained", "it answers again") }
         }
+
+        if replica.held.is_some() && self.is_released(replica) {
+            next.held = None;
+            next.needs_repoint = true;
+            draft.records.push(Record::new(format!("ended the hold of {address}"), "it was given a master", ""));
+        }
         self.update_flags(&mut next, observed);
-        self.update_hold(&mut next, &mut draft.records);
+        if replica.needs_repoint && !next.needs_repoint {
+            draft.records.extend(self.record_of_copy(address, observed));
+        }
         Some(next)
     }
 
-    fn update_hold(&self, replica: &mut Server, records: &mut Vec<Record>) {
-        let master = self.healthy_master().filter(|_| !self.topology().is_changing_roles());
-        // The row may get a new process with this change. Its data count from the next one on.
-        let known = self.topology().replica(&replica.address).and_then(|known| self.info(known));
-        let Some((info, master)) = known.filter(|info| !info.is_loading).zip(master) else { return };
-        if self.may_copy(replica, info, master) {
-            replica.held = None;
-        } else if replica.held.is_none() {
-            let evidence = replica.held.insert(self.compare(replica, info, master));
-            let cause = "nothing proves that the master has its data, and Sentinel might keep them";
-            records.push(Record::new(format!("holds {} as a replica of nothing", replica.address), cause, evidence));
-        }
+    fn record_of_copy(&self, address: &Address, observed: &Observed) -> Option<Record> {
+        let evidence = erased(observed.before_link.as_ref()?, self.healthy_master()?)?;
+        let action =
+            format!("replaced the data of {address} by those of the master {}", self.topology().master.address);
+        Some(Record::new(action, "each server copies the master", &evidence))
     }
 
     fn update_flags(&self, replica: &mut Server, observed: &Observed) {
@@ -267,8 +276,7 @@ impl Controller {
         let is_former_master = (replica.was_master || replica.is_former_master) && info.is_master();
         let has_other_replicas = !info.replicas.is_empty() && !is_former_master;
         // Clients still write to a master that restarts during its failover, so it must not wait.
-        let is_recent =
-            self.topology().provisional.is_some() || observed.process_since <= self.stage().began + CLAIM_WAIT;
+        let is_recent = observed.process_since <= self.stage().began + CLAIM_WAIT;
         let is_restart = !info.has_keys() || is_recent;
         if self.has_sign_of_set(replica, info) {
             Owner::ThisSet

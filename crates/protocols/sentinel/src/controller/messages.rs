@@ -1,11 +1,9 @@
 //! Inputs and actions of a controller: all that passes between it and its driver. Knows no socket and no wire format.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
-use super::topology::{Address, Change, Position, Topology};
-
-/// From this number of sets on, the polls of a master get no rarer.
-pub(crate) const SETS_COUNTED: u32 = 100;
+use super::topology::{Address, Change, Topology};
 
 /// The options of a set, and the member's settings for all sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,7 +11,7 @@ pub(crate) struct Options {
     /// `down-after-milliseconds`.
     pub(crate) down_after: Duration,
     /// `failover-timeout`: the longest time for which one replica's full copy delays the next, an idle master that only replicas reach
-    /// stays, or empty replicas wait for their master.
+    /// stays, or empty and outdated replicas wait for their master.
     pub(crate) failover_timeout: Duration,
     /// `parallel-syncs`.
     pub(crate) parallel_syncs: usize,
@@ -21,8 +19,6 @@ pub(crate) struct Options {
     pub(crate) fence: bool,
     /// A replica in step replaces a stopped master at once.
     pub(crate) fast_failover: bool,
-    /// The number of sets that this leader monitors. More than [`SETS_COUNTED`] make no difference.
-    pub(crate) sets: u32,
     /// The most replicas of a set.
     pub(crate) replicas_max: usize,
     /// How long a planned failover waits for its target, in each phase. Writes wait meanwhile.
@@ -37,11 +33,6 @@ impl Options {
     /// The time between two polls of a healthy server.
     pub(super) fn interval(&self) -> Duration {
         (self.down_after / 2).clamp(Duration::from_millis(10), Duration::from_secs(1))
-    }
-
-    /// The same for a master with an append-only file. A link that breaks after its last poll goes unnoticed, so few sets get many polls.
-    pub(super) fn durable_interval(&self) -> Duration {
-        Duration::from_millis(2 * u64::from(self.sets.clamp(10, SETS_COUNTED))).min(self.interval())
     }
 
     /// The time between two polls while something is wrong.
@@ -64,9 +55,9 @@ impl Options {
         (self.down_after / 4).clamp(Duration::from_millis(250), Duration::from_millis(1250))
     }
 
-    /// A replica without a link for this time is not promoted, as in Sentinel.
+    /// A replica without a link for this time is not promoted. Sentinel allows ten times `down_after`, but counts its wait too.
     pub(super) fn stale_after(&self) -> Duration {
-        self.down_after.saturating_mul(10)
+        self.down_after.saturating_mul(9)
     }
 
     /// The timeout on an open connection. A firewall may have dropped only that one, so a new one is tried within `down_after`.
@@ -102,20 +93,26 @@ pub(crate) struct Info {
     pub(crate) keys: u64,
     /// The offset at which `master_replid2` ended.
     pub(crate) previous_offset: u64,
-    /// `aof_current_size` and `aof_buffer_length`, with `appendonly yes`.
-    pub(crate) aof_bytes: Option<u64>,
-    /// `aof_base_size`, from Redis 7 on. While it is 0, `aof_current_size` leaves out the empty base file.
-    pub(crate) aof_base_bytes: u64,
-    /// `repl_backlog_active:1`. Without a backlog, the writes of a master do not move its offset.
-    pub(crate) has_backlog: bool,
-    /// The process has never saved, and `rdb_changes_since_last_save` is 0: it has run no write. Expiries do not count.
-    pub(crate) is_unchanged: bool,
-    /// `rdb_last_load_keys_loaded:0` without an append-only file. Before Redis 7, a server does not tell that.
-    pub(crate) has_loaded_nothing: bool,
+    pub(crate) loaded: Loaded,
     /// The reply to `PING`, if it is `MISCONF`: the server refuses writes, because its disk fails.
     pub(crate) write_error: Option<String>,
     /// The result of `CONFIG REWRITE`, if that came right before.
     pub(crate) rewrite: Option<Result<(), String>>,
+    /// The address from which the answer came, if the server's host is a name.
+    pub(crate) ip: Option<IpAddr>,
+}
+
+/// The source of a process's first data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Loaded {
+    /// No append-only file, and no RDB file with keys.
+    Nothing,
+    /// An RDB file.
+    Snapshot,
+    AppendOnlyFile,
+    /// Before Redis 7, a server tells nothing of its RDB file. An append-only file without a base may be new.
+    #[default]
+    Unknown,
 }
 
 impl Info {
@@ -132,10 +129,9 @@ impl Info {
         }
     }
 
-    pub(super) fn position(&self) -> Position {
-        // A replica that has no offset reports 1, and 0 after its promotion.
-        let offset = self.applied_offset().min(self.offset);
-        Position { replication_id: self.replication_id.clone(), offset, keys: self.keys }
+    /// The offset that a promotion keeps. A replica that has no offset reports 1, and 0 after its promotion.
+    pub(super) fn reached_offset(&self) -> u64 {
+        self.applied_offset().min(self.offset)
     }
 
     pub(super) fn is_master(&self) -> bool {

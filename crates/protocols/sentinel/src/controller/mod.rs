@@ -17,24 +17,24 @@
 //! 3. **A planned failover loses nothing, whatever the timers do.** The target is promoted only when it has the offset of the demoted
 //!    master. The pause only spares the clients errors.
 //! 4. **Identity.** Only a process whose run ID is in the row gets a command.
-//! 5. **No full copy erases data that Sentinel would keep.** `copying` has the rule, and `provisional` the time in which it needs proof.
+//! 5. **A master has Sentinel's time to return, and stays unless it has lost data.** `restarts` has the rule. All others copy the master.
 //! 6. **One observer is not enough.** A master that does not answer has failed only if a majority of the members sees that.
 
 mod candidates;
-mod copying;
 mod diagnosis;
 mod failover;
 mod following;
 mod health;
+mod held;
 mod lag;
 mod leadership;
 mod membership;
 mod messages;
 mod observed;
 mod planned;
-mod provisional;
 mod quorum;
 mod repair;
+mod restarts;
 mod sentinels;
 mod state;
 #[cfg(test)]
@@ -43,6 +43,7 @@ mod topology;
 mod witnesses;
 
 pub(crate) use self::candidates::DEFAULT_PRIORITY;
+pub(crate) use self::held::KeepRefusal;
 pub(crate) use self::messages::*;
 pub(crate) use self::state::Controller;
 pub(crate) use self::topology::*;
@@ -54,14 +55,7 @@ impl Controller {
     /// Each rule may begin a request. The rules behind it then wait for the result.
     fn decide(&mut self) {
         self.obstacle = None;
-        let rules = [
-            Self::follow_sentinels,
-            Self::test_links,
-            Self::fail_over,
-            Self::repair,
-            Self::update_servers,
-            Self::settle_provisional,
-        ];
+        let rules = [Self::follow_sentinels, Self::test_links, Self::fail_over, Self::repair, Self::update_servers];
         for rule in rules {
             if self.leadership().is_idle() {
                 rule(self);

@@ -61,6 +61,10 @@ pub(super) enum LinkTest {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Observed {
     pub(super) sample: Option<Sample>,
+    /// The last answer of this process without a link and with all its data. It shows what a full copy has erased.
+    pub(super) before_link: Option<Info>,
+    /// This process has been a replica of nothing.
+    pub(super) was_detached: bool,
     /// The connection of `sample`, until it closes or a request fails.
     pub(super) connection: Option<Connection>,
     pub(super) pending: Option<Pending>,
@@ -243,8 +247,14 @@ impl Observed {
             self.promoted_in = None;
             self.unwritable_since = None;
             self.rewrite = None;
+            self.before_link = None;
+            self.was_detached = false;
+        } else if let Some(last) = self.sample.take_if(|last| !last.info.is_linked() && !last.info.is_loading) {
+            self.before_link = Some(last.info);
         }
+
         let info = &sample.info;
+        self.was_detached |= info.is_detached();
         self.promoted_in = self.promoted_in.or(self.replica_since.map(|_| turn)).filter(|_| info.is_master());
         self.unwritable_since = info.write_error.as_ref().map(|_| self.unwritable_since.unwrap_or(now));
         if info.is_linked() {

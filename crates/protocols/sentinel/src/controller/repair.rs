@@ -22,7 +22,7 @@ impl Controller {
         let repoint = Command::Repoint(self.topology().master.address.clone());
         let mut queue = Vec::new();
         for replica in self.topology().replicas.clone() {
-            if self.must_hold(&replica) {
+            if replica.held.is_some() {
                 self.hold(&replica);
             } else if !self.needs_repoint(&replica, &repoint) {
                 self.lift_fence_of_replica(&replica);
@@ -42,13 +42,6 @@ impl Controller {
         }
         if self.topology().failover.is_none() {
             self.tidy_servers();
-        }
-    }
-
-    fn hold(&mut self, replica: &Server) {
-        let is_detached = self.info(replica).is_some_and(Info::is_detached);
-        if !is_detached && (replica.needs_repoint || self.is_deviation_confirmed(&replica.address)) {
-            self.send(&replica.address, Command::Hold);
         }
     }
 
@@ -100,7 +93,7 @@ impl Controller {
     }
 
     /// An operator may have swapped the roles. A command for the new master would then leave the set without one.
-    fn is_deviation_confirmed(&mut self, address: &Address) -> bool {
+    pub(super) fn is_deviation_confirmed(&mut self, address: &Address) -> bool {
         let Some(since) = self.note_deviation(address) else { return false };
         let master = self.topology().master.address.clone();
         self.is_heard(&master, since, Duration::MAX)

@@ -33,7 +33,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// A master or a replica.
+/// A master or a replica. Earlier versions have used tag 14.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Server {
     #[prost(message, required, tag = "1")]
@@ -47,7 +47,7 @@ pub(crate) struct Server {
     /// `replica-priority`, once the server has answered as a replica. The lowest wins, and 0 is never promoted.
     #[prost(uint32, optional, tag = "4")]
     pub(crate) priority: Option<u32>,
-    /// The replica had no link to its running master for ten times `down-after-milliseconds`. It is not promoted.
+    /// The replica had no link to its running master for nine times `down-after-milliseconds`. It is not promoted.
     #[prost(bool, tag = "5")]
     pub(crate) is_stale: bool,
     /// A failover concerns the replica, and it is not yet linked to the master. The end of this flag is `+slave-reconf-done`.
@@ -71,74 +71,15 @@ pub(crate) struct Server {
     /// `CONFIG REWRITE` failed, so a restart gives the server an earlier role.
     #[prost(bool, tag = "12")]
     pub(crate) has_unsaved_role: bool,
-    /// The server has data that the master may lack. It is a replica of nothing. The text names the data of both at that time.
+    /// An earlier version has held the server: see `held`. The text names its data and the master's at that time.
     #[prost(string, optional, tag = "13")]
     pub(crate) held: Option<String>,
-    /// Its append-only file at the branch of the provisional failover.
-    #[prost(message, optional, tag = "14")]
-    pub(crate) aof_size: Option<AofSize>,
     /// The master had this address, and no process there has been linked to the master since. It outlasts restarts.
     #[prost(bool, tag = "15")]
     pub(crate) is_former_master: bool,
-}
-
-/// The size of an append-only file, in bytes. Such a file holds no replication ID.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct AofSize {
-    /// The size at the last poll.
-    #[prost(uint64, tag = "1")]
-    pub(crate) polled: u64,
-    /// The same plus the bytes that the target has received since that poll. It is 0 if the target lacks writes of that poll.
-    #[prost(uint64, tag = "2")]
-    pub(crate) replicated: u64,
-    /// Both sizes leave out the base file, which a restart adds.
-    #[prost(bool, tag = "3")]
-    pub(crate) lacks_base: bool,
-}
-
-/// The end of a server's data.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Position {
-    #[prost(string, tag = "1")]
-    pub(crate) replication_id: String,
-    #[prost(uint64, tag = "2")]
-    pub(crate) offset: u64,
-    #[prost(uint64, tag = "3")]
-    pub(crate) keys: u64,
-}
-
-/// Whether the master has the data up to the branch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
-pub(crate) enum MasterData {
-    Unproven = 0,
-    /// Replication IDs prove it, or the former master is back in time.
-    Intact = 1,
-    Lost = 2,
-}
-
-/// A state in which Sentinel may name another master. While it lasts, no server copies the master without proof.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub(crate) struct Provisional {
-    /// The server that Sentinel may name.
-    #[prost(message, required, tag = "1")]
-    pub(crate) former: Address,
-    /// The target's data at its promotion. The histories of the servers can differ from here on.
-    #[prost(message, required, tag = "2")]
-    pub(crate) branch: Position,
-    #[prost(enumeration = "MasterData", tag = "3")]
-    pub(crate) master_data: i32,
-    /// The leader of this term has seen all since the failover, and ends this state with Sentinel's wait. No term is 0.
-    #[prost(uint64, tag = "4")]
-    pub(crate) term: u64,
-    /// Sentinel still waits for the former master, so that server can get its role back.
-    #[prost(bool, tag = "5")]
-    pub(crate) may_return: bool,
-    /// The histories that lead to the branch.
-    #[prost(message, repeated, tag = "6")]
-    pub(crate) ancestors: Vec<Position>,
-    /// A master has restarted since the branch, so its replicas may have writes that it has lost.
-    #[prost(bool, tag = "7")]
-    pub(crate) has_master_restarted: bool,
+    /// The IP address at which the process has last answered, if its host is a name. Members use it while DNS fails.
+    #[prost(string, tag = "16")]
+    pub(crate) last_ip: String,
 }
 
 impl Server {
@@ -227,7 +168,7 @@ pub(crate) struct Failover {
     pub(crate) offset: u64,
 }
 
-/// The servers of a set, and their roles.
+/// The servers of a set, and their roles. Earlier versions have used tag 14.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Topology {
     /// Tells this set from an earlier one of the same name.
@@ -261,20 +202,9 @@ pub(crate) struct Topology {
     /// Replicas that a master has listed, and that could not join the set. A server with such a replica is no stranger.
     #[prost(message, repeated, tag = "12")]
     pub(crate) outside_replicas: Vec<Address>,
-    #[prost(message, optional, tag = "13")]
-    pub(crate) provisional: Option<Provisional>,
-    /// The ends of the histories that the master's history continues, the oldest first. An old RDB file has one of their IDs.
-    #[prost(message, repeated, tag = "14")]
-    pub(crate) ancestors: Vec<Position>,
-}
-
-/// Why `SENTINEL KEEP` is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KeepRefusal {
-    NothingHeld,
-    InProgress,
-    /// The address is neither the master nor a held server, or that server is down.
-    OtherServer,
+    /// A message of earlier versions, which stays while a server is held. Without it, such a leader would erase that server.
+    #[prost(bytes = "vec", optional, tag = "13")]
+    pub(crate) provisional: Option<Vec<u8>>,
 }
 
 /// Why `SENTINEL FAILOVER` is refused.
@@ -306,65 +236,18 @@ impl Topology {
     /// Makes a replica the master. The old master becomes the last replica.
     pub(super) fn switch_to(&mut self, address: &Address) {
         let Some(index) = self.replicas.iter().position(|replica| replica.address == *address) else { return };
-        let Server { address, run_id, priority, aof_size, .. } = self.replicas.remove(index);
-        let old = replace(&mut self.master, Server { address, run_id, priority, aof_size, ..Server::default() });
+        let Server { address, run_id, priority, last_ip, .. } = self.replicas.remove(index);
+        let old = replace(&mut self.master, Server { address, run_id, priority, last_ip, ..Server::default() });
         self.replicas.push(Server { was_master: true, is_former_master: true, ..old });
         self.epoch = self.epoch.saturating_add(1);
         self.failover = None;
     }
 
-    /// Names a server as the master that needs no choice. Its promotion is the same as after an abort, and fences earlier leaders.
-    pub(super) fn reinstate(&mut self, address: &Address, reason: Reason) {
-        self.switch_to(address);
-        self.replicas.iter_mut().for_each(|replica| replica.needs_repoint = true);
-        self.last_reason = Some(reason.into());
-        let phase = Phase::Reverting.into();
-        self.failover =
-            Some(Failover { reason: reason.into(), phase, target: Some(address.clone()), ..Failover::default() });
-    }
-
-    /// Whether the failover under way is that of [`Topology::reinstate`].
-    pub(crate) fn is_reinstating(&self) -> bool {
-        self.failover.as_ref().is_some_and(|failover| failover.target.as_ref() == Some(&self.master.address))
-    }
-
-    /// From now on, each server may copy the master.
-    pub(super) fn end_provisional(&mut self) {
-        self.provisional = None;
-        for server in once(&mut self.master).chain(&mut self.replicas) {
-            server.held = None;
-            server.aof_size = None;
+    /// Takes the master's present replication ID.
+    pub(super) fn note_replication_id(&mut self, id: &str) {
+        if self.replication_id != id {
+            self.previous_replication_id = replace(&mut self.replication_id, id.to_owned());
         }
-    }
-
-    /// The held servers, each with the text about its data.
-    pub(crate) fn held(&self) -> impl Iterator<Item = (&Server, &str)> {
-        self.replicas.iter().filter_map(|replica| Some((replica, replica.held.as_deref()?)))
-    }
-
-    /// `SENTINEL KEEP`: this server is the master, and all others may copy it.
-    pub(crate) fn keep(&mut self, address: &Address) -> Result<(), KeepRefusal> {
-        if self.held().next().is_none() {
-            return Err(KeepRefusal::NothingHeld);
-        }
-        if self.failover.is_some() {
-            return Err(KeepRefusal::InProgress);
-        }
-        let is_named = |server: &Server| server.address == *address && !server.is_down;
-        if !is_named(&self.master) && !self.held().any(|(server, _)| is_named(server)) {
-            return Err(KeepRefusal::OtherServer);
-        }
-        if *address == self.master.address {
-            self.end_provisional();
-        } else {
-            // The provisional state ends with the promotion. Until then it protects the chosen server too.
-            self.reinstate(address, Reason::Planned);
-            self.provisional.iter_mut().for_each(|provisional| provisional.term = 0);
-            // No reason of a failover fits. The record of the command has the cause.
-            self.last_reason = None;
-        }
-        self.version += 1;
-        Ok(())
     }
 
     /// Clears the fields that members before [`HEALTH_VERSION`] do not know.
@@ -413,15 +296,10 @@ impl Topology {
     }
 
     /// `SENTINEL RESET`. Replicas that a failover still needs stay: the master does not list them, so they would never be found again.
-    /// Held servers stay too, because only `SENTINEL KEEP` gives up their data. So does a former master that may get its role back.
+    /// Held servers stay too, because only `SENTINEL KEEP` gives up their data.
     pub(crate) fn forget_replicas(&mut self) {
         if self.failover.is_none() && !self.master.is_down {
-            let awaited = self.provisional.as_ref().filter(|provisional| provisional.may_return);
-            let is_awaited =
-                |replica: &Server| awaited.is_some_and(|provisional| provisional.former == replica.address);
-            self.replicas.retain(|replica| {
-                replica.held.is_some() || is_awaited(replica) || (replica.needs_repoint && !replica.is_down)
-            });
+            self.replicas.retain(|replica| replica.held.is_some() || (replica.needs_repoint && !replica.is_down));
             self.version += 1;
         }
     }

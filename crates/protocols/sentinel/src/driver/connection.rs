@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::IpAddr;
 
 use resp::{ReplyReader, Value, printable, write_command};
 use tls::MaybeTls;
@@ -94,6 +95,19 @@ impl Pipeline<'_> {
     }
 }
 
+/// DNS has not confirmed the IP address of a connection. Another pod may have it by now, so only this process counts as the server.
+pub(super) struct Unconfirmed {
+    pub(super) run_id: String,
+    pub(super) error: node::LookupError,
+}
+
+impl Unconfirmed {
+    /// A stranger's refusal must not pass for a sign that the server runs.
+    pub(super) fn discount(&self, error: LinkError) -> LinkError {
+        if matches!(error, LinkError::Denied(_)) { LinkError::Unresolved(self.error.clone()) } else { error }
+    }
+}
+
 /// An open connection. After any error it must be dropped.
 pub(super) struct Connection {
     pub(super) number: u64,
@@ -103,15 +117,40 @@ pub(super) struct Connection {
     login_error: Option<String>,
     /// The request of a poll. The first one asks for all sections, and its reply shows whether the server takes a list of them.
     poll: &'static [&'static str],
+    /// See [`Info::ip`].
+    ip: Option<IpAddr>,
+    unconfirmed: Option<Unconfirmed>,
 }
 
 impl Connection {
-    pub(super) fn new(number: u64, stream: MaybeTls, reply_bytes: usize) -> Connection {
-        Connection { number, stream, replies: ReplyReader::new(reply_bytes), login_error: None, poll: &["INFO"] }
+    pub(super) fn new(
+        number: u64,
+        stream: MaybeTls,
+        reply_bytes: usize,
+        ip: Option<IpAddr>,
+        unconfirmed: Option<Unconfirmed>,
+    ) -> Connection {
+        Connection {
+            number,
+            stream,
+            replies: ReplyReader::new(reply_bytes),
+            login_error: None,
+            poll: &["INFO"],
+            ip,
+            unconfirmed,
+        }
+    }
+
+    /// Makes the connection ready for requests. Without DNS, that includes a check of the server's run ID.
+    pub(super) async fn log_in(&mut self, access: &Access) -> Result<(), LinkError> {
+        let Some(unconfirmed) = self.unconfirmed.take() else { return self.greet(access).await };
+        self.greet(access).await.map_err(|error| unconfirmed.discount(error))?;
+        let info = self.info(access).await.map_err(|error| unconfirmed.discount(error))?;
+        if info.run_id == unconfirmed.run_id { Ok(()) } else { Err(LinkError::Unresolved(unconfirmed.error)) }
     }
 
     /// Sends the password if the set has one, and names the connection.
-    pub(super) async fn log_in(&mut self, access: &Access) -> Result<(), LinkError> {
+    async fn greet(&mut self, access: &Access) -> Result<(), LinkError> {
         let mut pipeline = Pipeline::new(access);
         match (access.user.as_str(), access.password.as_str()) {
             ("", "") => {}
@@ -149,7 +188,7 @@ impl Connection {
 
     /// Reads `INFO`. After an error of the disk, only `PING` tells whether the server's settings make it refuse writes.
     async fn examine(&mut self, reply: &Value, access: &Access) -> Result<Info, LinkError> {
-        let mut info = self.read_info(reply, access)?;
+        let mut info = Info { ip: self.ip, ..self.read_info(reply, access)? };
         if parse::has_disk_error(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default())) {
             let mut pipeline = Pipeline::new(access);
             pipeline.push(&["PING"]);

@@ -1,10 +1,11 @@
 //! Opening of connections to servers: names, sockets, TLS, and the limit on connections. Knows no command.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use frontend::failure_detector::Outcome;
@@ -16,12 +17,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use super::DriverSettings;
-use super::connection::{Connection, LinkError};
+use super::connection::{Connection, LinkError, Unconfirmed};
 use super::encryption::connector;
-use crate::controller::Address;
+use crate::controller::{Address, Server, Topology};
 
 /// The time for each address of a name but the last, which has all the time that is left.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The wait for a look-up, if the row has the server's last IP address. A later answer serves the next connection.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time for one probe of the failure detector.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The probes beyond the budget. The member's reserve of open files has room for them.
@@ -36,8 +39,10 @@ pub(crate) struct Dialer {
     connections: Arc<Semaphore>,
     connections_max: usize,
     reply_bytes: usize,
-    /// It forgets addresses soon: a stranger at an old address must get no password and no command.
-    resolver: Resolver,
+    /// It forgets addresses soon, because pods pass them on.
+    pub(super) resolver: Resolver,
+    /// The last IP addresses in the row of one set, each with the run ID that it must lead to.
+    last_ips: Arc<Mutex<BTreeMap<Address, (IpAddr, String)>>>,
     spare_probes: Arc<Semaphore>,
     last_number: Arc<AtomicU64>,
 }
@@ -58,9 +63,24 @@ impl Dialer {
             connections_max,
             reply_bytes: settings.reply_bytes,
             resolver: Resolver::default(),
+            last_ips: Arc::default(),
             spare_probes: Arc::new(Semaphore::new(SPARE_PROBES)),
             last_number: Arc::default(),
         })
+    }
+
+    /// A dialer that reaches the servers of this set while DNS fails.
+    pub(super) fn for_set(&self, topology: &Topology) -> Dialer {
+        let dialer = Dialer { last_ips: Arc::default(), ..self.clone() };
+        dialer.follow(topology);
+        dialer
+    }
+
+    /// Takes a newer row of that set, also for all clones.
+    pub(super) fn follow(&self, topology: &Topology) {
+        let entry =
+            |server: &Server| Some((server.address.clone(), (server.last_ip.parse().ok()?, server.run_id.clone())));
+        *self.last_ips.lock().unwrap_or_else(PoisonError::into_inner) = topology.servers().filter_map(entry).collect();
     }
 
     /// Fills an empty slot. Servers get at most half of the budget, so that clients can still ask for the masters.
@@ -113,14 +133,22 @@ impl Dialer {
         address: &Address,
         lookup_timeout: Duration,
     ) -> Result<Connection, LinkError> {
-        let socket = self.socket(address, lookup_timeout).await?;
+        let (socket, unconfirmed) = self.socket(address, lookup_timeout).await?;
         socket.set_nodelay(true)?;
+        let is_named = address.host.parse::<IpAddr>().is_err();
+        let ip = is_named.then_some(socket.peer_addr()?.ip());
+
         let stream = match &self.encryption {
-            Some(encryption) => encryption.connect(&address.host, socket).await?,
+            Some(encryption) => {
+                encryption.connect(&address.host, socket).await.map_err(|error| match &unconfirmed {
+                    Some(unconfirmed) => unconfirmed.discount(error.into()),
+                    None => error.into(),
+                })?
+            }
             None => MaybeTls::Plain(socket),
         };
         let number = self.last_number.fetch_add(1, Ordering::Relaxed) + 1;
-        Ok(Connection::new(number, stream, self.reply_bytes))
+        Ok(Connection::new(number, stream, self.reply_bytes, ip, unconfirmed))
     }
 
     /// Opens a socket and closes it at once. While the member's budget is full, it waits for one of a few spare sockets.
@@ -136,8 +164,13 @@ impl Dialer {
     }
 
     /// The error is [`LinkError::Refused`] only if each address of the name refuses.
-    async fn socket(&self, address: &Address, lookup_timeout: Duration) -> Result<TcpStream, LinkError> {
-        let mut found = self.resolve(address, lookup_timeout).await?.into_iter().peekable();
+    async fn socket(
+        &self,
+        address: &Address,
+        lookup_timeout: Duration,
+    ) -> Result<(TcpStream, Option<Unconfirmed>), LinkError> {
+        let (found, unconfirmed) = self.resolve(address, lookup_timeout).await?;
+        let mut found = found.into_iter().peekable();
         let mut problem = LinkError::Refused;
         while let Some(target) = found.next() {
             let connected = if found.peek().is_some() {
@@ -149,7 +182,7 @@ impl Dialer {
             match connected {
                 // TCP connects a socket with itself if the system gives it the closed port that it dials.
                 Ok(socket) if socket.local_addr().is_ok_and(|own| own == target) => {}
-                Ok(socket) => return Ok(socket),
+                Ok(socket) => return Ok((socket, unconfirmed)),
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Err(error) if error.raw_os_error().is_some_and(|code| TOO_MANY_FILES.contains(&code)) => {
                     return Err(LinkError::Denied(format!("the member cannot open a socket: {error}")));
@@ -160,11 +193,25 @@ impl Dialer {
         Err(problem)
     }
 
-    /// At least one address. A name is looked up for each connection, since pods move.
-    async fn resolve(&self, Address { host, port }: &Address, limit: Duration) -> Result<Vec<SocketAddr>, LinkError> {
+    /// At least one address. A name is looked up for each connection, since pods move. If that fails, the last IP address stands in.
+    async fn resolve(
+        &self,
+        address: &Address,
+        limit: Duration,
+    ) -> Result<(Vec<SocketAddr>, Option<Unconfirmed>), LinkError> {
+        let Address { host, port } = address;
         let Some(port) = u16::try_from(*port).ok().filter(|port| *port != 0) else {
             return Err(LinkError::Failed(format!("no server can have port {port}")));
         };
-        self.resolver.resolve(&format!("{host}:{port}"), limit).await.map_err(LinkError::Unresolved)
+
+        let last = self.last_ips.lock().unwrap_or_else(PoisonError::into_inner).get(address).cloned();
+        let limit = if last.is_some() { limit.min(REFRESH_TIMEOUT) } else { limit };
+        match (self.resolver.resolve(&format!("{host}:{port}"), limit).await, last) {
+            (Ok(found), _) => Ok((found, None)),
+            (Err(error), Some((ip, run_id))) => {
+                Ok((vec![SocketAddr::new(ip, port)], Some(Unconfirmed { run_id, error })))
+            }
+            (Err(error), None) => Err(LinkError::Unresolved(error)),
+        }
     }
 }

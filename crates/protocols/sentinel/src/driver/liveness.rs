@@ -31,7 +31,6 @@ const POLICY: Policy = Policy {
 
 /// The failure detector of one term, for the servers of all sets.
 pub(super) struct Liveness {
-    dialer: Dialer,
     detector: FailureDetector<u64>,
     /// The servers that are not known to be dead.
     live: Mutex<BTreeMap<u64, Target>>,
@@ -39,10 +38,11 @@ pub(super) struct Liveness {
     mass_loss_lines: LogThrottle,
 }
 
-/// A server, and the queue of its controller.
+/// A server, the dialer of its set, and the queue of its controller.
 #[derive(Clone)]
 struct Target {
     address: Address,
+    dialer: Dialer,
     inputs: Sender<Input>,
 }
 
@@ -56,9 +56,8 @@ pub(super) struct Watch {
 }
 
 impl Liveness {
-    pub(super) fn new(dialer: Dialer) -> Arc<Liveness> {
+    pub(super) fn new() -> Arc<Liveness> {
         Arc::new(Liveness {
-            dialer,
             detector: FailureDetector::new(POLICY),
             live: Mutex::default(),
             last_key: AtomicU64::new(0),
@@ -71,9 +70,15 @@ impl Liveness {
         self.detector.run(Arc::clone(self)).await;
     }
 
-    pub(super) fn watch(self: &Arc<Self>, address: Address, inputs: Sender<Input>) -> Watch {
+    pub(super) fn watch(self: &Arc<Self>, address: Address, dialer: Dialer, inputs: Sender<Input>) -> Watch {
         let key = self.last_key.fetch_add(1, Ordering::Relaxed);
-        Watch { liveness: Arc::clone(self), key, target: Target { address, inputs }, guard: None, is_refusing: false }
+        Watch {
+            liveness: Arc::clone(self),
+            key,
+            target: Target { address, dialer, inputs },
+            guard: None,
+            is_refusing: false,
+        }
     }
 
     fn targets(&self) -> MutexGuard<'_, BTreeMap<u64, Target>> {
@@ -91,8 +96,8 @@ impl Monitor for Liveness {
     async fn probe(&self, probe: &Probe<u64>) -> ProbeResult {
         let target = self.targets().get(&probe.key).cloned();
         match target {
-            Some(Target { address, .. }) => {
-                ProbeResult { outcome: self.dialer.probe(&address).await, target: address.to_string() }
+            Some(Target { address, dialer, .. }) => {
+                ProbeResult { outcome: dialer.probe(&address).await, target: address.to_string() }
             }
             None => ProbeResult { outcome: Outcome::Unanswered, target: String::new() },
         }
@@ -106,7 +111,7 @@ impl Monitor for Liveness {
                     let mut targets = self.targets();
                     if self.detector.is_connected(&verdict.key) { None } else { targets.remove(&verdict.key) }
                 };
-                if let Some(Target { address, inputs }) = target {
+                if let Some(Target { address, inputs, .. }) = target {
                     // It fails only if the set is gone.
                     let _ = inputs.send(Input::Dead(address, verdict.evidence.to_string())).await;
                 }

@@ -44,7 +44,7 @@ use self::liveness::Liveness;
 pub(crate) use self::missed_failovers::find_missed_failovers;
 pub(crate) use self::observations::{Observations, Observed, SetObservations};
 pub(crate) use self::settings::{DriverSettings, KEYS};
-use crate::controller::{HEALTH_VERSION, Options, SETS_COUNTED};
+use crate::controller::{HEALTH_VERSION, Options};
 use crate::serve::Shared;
 use crate::settings::{PROTOCOL_NAME, Settings};
 use crate::tables::{self, PROTOCOL, ReplicaSet, SETS};
@@ -71,8 +71,7 @@ struct Term {
 impl Term {
     fn options(&self, row: &ReplicaSet) -> Options {
         let has_old_members = self.member.status().peer_version < HEALTH_VERSION;
-        let sets = u32::try_from(self.observations.sets()).unwrap_or(u32::MAX).min(SETS_COUNTED);
-        Options { has_old_members, sets, ..self.settings.controller_options(&row.options) }
+        Options { has_old_members, ..self.settings.controller_options(&row.options) }
     }
 }
 
@@ -98,7 +97,7 @@ async fn lead(shared: &Shared, witnesses: &Witnesses) {
         member: shared.member.connection(PROTOCOL),
         settings: Arc::new(shared.settings.clone()),
         dialer: shared.dialer.clone(),
-        liveness: Liveness::new(shared.dialer.clone()),
+        liveness: Liveness::new(),
         witnesses: witnesses.clone(),
         observations: shared.observations.clone(),
     };

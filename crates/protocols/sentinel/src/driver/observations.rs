@@ -63,11 +63,6 @@ impl Observations {
         Some(lock(&set).clone())
     }
 
-    /// The number of sets that have a controller.
-    pub(super) fn sets(&self) -> usize {
-        lock(&self.0).len()
-    }
-
     /// The silent servers that the controllers need, by their names between members.
     pub(super) fn unreached(&self) -> Vec<String> {
         let mut subjects = Vec::new();

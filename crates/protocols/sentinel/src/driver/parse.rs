@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::controller::{Address, Hello, Info, Link, ListedReplica, Upstream};
+use crate::controller::{Address, Hello, Info, Link, ListedReplica, Loaded, Upstream};
 
 /// The longest host, run ID or replication ID.
 const WORD_BYTES_MAX: usize = 255;
@@ -45,11 +45,12 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
     // Zeros stand for no ID, and would make unrelated servers look related.
     let id = |name| fields.get(name).and_then(word).filter(|id| id.bytes().any(|digit| digit != b'0'));
     let number = |name| fields.get(name).and_then(offset);
-    // `CONFIG RESETSTAT` clears the count of saves, and Redis 6 has none. The start counts as the first save.
-    let started = number("server_time_usec").zip(number("uptime_in_seconds"));
-    let started = started.map(|(now, uptime)| (now / 1_000_000).saturating_sub(uptime));
-    let has_never_saved = number("rdb_saves").unwrap_or(0) == 0
-        && number("rdb_last_save_time").zip(started).is_some_and(|(saved, started)| saved <= started);
+    let loaded = match (number("aof_base_size"), number("rdb_last_load_keys_loaded")) {
+        (Some(0), _) | (None, None) => Loaded::Unknown,
+        (Some(_), _) => Loaded::AppendOnlyFile,
+        (None, Some(0)) => Loaded::Nothing,
+        (None, Some(_)) => Loaded::Snapshot,
+    };
     Ok(Info {
         run_id,
         replication_id: id("master_replid").unwrap_or_default().to_owned(),
@@ -61,13 +62,10 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         is_fenced: fields.get("min_slaves_good_slaves").is_some(),
         keys: fields.numbered("db").filter_map(keys).fold(0, u64::saturating_add),
         previous_offset: number("second_repl_offset").unwrap_or(0).saturating_sub(1),
-        aof_bytes: number("aof_current_size").map(|bytes| bytes + number("aof_buffer_length").unwrap_or(0)),
-        aof_base_bytes: number("aof_base_size").filter(|_| takes_sections(text)).unwrap_or(0),
-        has_backlog: fields.is("repl_backlog_active", "1"),
-        is_unchanged: number("rdb_changes_since_last_save") == Some(0) && has_never_saved,
-        has_loaded_nothing: number("rdb_last_load_keys_loaded") == Some(0) && !fields.is("aof_enabled", "1"),
+        loaded,
         write_error: None,
         rewrite: None,
+        ip: None,
     })
 }
 
@@ -151,9 +149,7 @@ mod tests {
         slave0:ip=::1,port=7001,state=online,offset=90,lag=1\r\nslave1:ip=10.0.0.9,port=0,state=online,offset=0,lag=0\r\n\
         slave2:ip=cache-2,port=7002,state=wait_bgsave,offset=0,lag=0\r\nslave3:ip=a b,port=7003,state=online\r\n\
         slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n\
-        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\naof_current_size:480\r\naof_buffer_length:20\r\n\
-        repl_backlog_active:1\r\nrdb_changes_since_last_save:0\r\nrdb_saves:0\r\nrdb_last_save_time:1000\r\n\
-        server_time_usec:1060500000\r\nuptime_in_seconds:60\r\n";
+        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\n";
     const REPLICA: &str = "run_id:cc\r\nasync_loading:1\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:0\r\n\
         master_link_status:down\r\nmaster_sync_in_progress:1\r\nslave_repl_offset:98\r\nmaster_link_down_since_seconds:3\r\n\
         slave_priority:7\r\nslave_read_only:0\r\nreplica_announced:0\r\nmaster_replid:bb\r\nmaster_repl_offset:98\r\n";
@@ -173,19 +169,22 @@ mod tests {
             is_fenced: true,
             keys: 3,
             previous_offset: 40,
-            aof_bytes: Some(500),
-            has_backlog: true,
-            is_unchanged: true,
             ..Info::default()
         };
         assert_eq!(info(MASTER), Ok(expected));
     }
 
     #[test]
-    fn a_server_that_has_saved_is_not_unchanged_even_without_a_count_of_saves() {
-        let saves =
-            [("rdb_saves:0", "rdb_saves:1"), ("save_time:1000", "save_time:1001"), ("uptime_in_seconds", "other")];
-        assert!(saves.iter().all(|(from, to)| !info(&MASTER.replace(from, to)).unwrap().is_unchanged));
+    fn a_server_tells_the_source_of_its_first_data() {
+        let cases = [
+            ("rdb_last_load_keys_loaded:0", Loaded::Nothing),
+            ("rdb_last_load_keys_loaded:7", Loaded::Snapshot),
+            ("rdb_last_load_keys_loaded:0\naof_base_size:89", Loaded::AppendOnlyFile),
+            ("rdb_last_load_keys_loaded:0\naof_base_size:0", Loaded::Unknown),
+        ];
+        for (lines, loaded) in cases {
+            assert_eq!(info(&format!("{MASTER}{lines}")).unwrap().loaded, loaded, "{lines}");
+        }
     }
 
     #[test]

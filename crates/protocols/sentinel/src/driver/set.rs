@@ -49,7 +49,8 @@ struct SetDriver {
 }
 
 /// Runs the controller of a set, from the committed row. `changed` tells of a newer row. Ends only after a panic.
-pub(super) async fn run(term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc<Notify>) {
+pub(super) async fn run(mut term: Term, name: Vec<u8>, row: ReplicaSet, changed: Arc<Notify>) {
+    term.dialer = term.dialer.for_set(&row.topology);
     let (inputs, queue) = mpsc::channel(INPUTS_MAX);
     let (sources, known_sources) = watch::channel(Sources::default());
     let mut tasks = JoinSet::new();
@@ -83,7 +84,7 @@ impl SetDriver {
     async fn run(mut self, mut queue: Receiver<Input>, changed: &Notify) {
         self.read_row();
         loop {
-            // Neither the end of an upgrade nor a further set changes this row.
+            // The end of an upgrade does not change this row.
             if self.options != self.term.options(&self.row) {
                 self.read_row();
             }
@@ -112,6 +113,7 @@ impl SetDriver {
         }
         let input = Input::Row(Box::new(row.topology.clone()), options);
         self.access = Arc::new(Access::of(&row.options));
+        self.term.dialer.follow(&row.topology);
         self.row = row;
         self.options = options;
         self.step(input);
@@ -197,7 +199,7 @@ impl SetDriver {
         self.observations.lock().servers.entry(server.to_string()).or_default().last_sent.get_or_insert(now);
         let link = self.links.entry(server).or_insert_with_key(|server| {
             let (jobs, queue) = mpsc::channel(1);
-            let watch = self.term.liveness.watch(server.clone(), self.inputs.clone());
+            let watch = self.term.liveness.watch(server.clone(), self.term.dialer.clone(), self.inputs.clone());
             let link = ServerLink::new(self.term.dialer.clone(), server.clone(), watch);
             self.tasks.spawn(link.run(queue, self.inputs.clone()));
             jobs

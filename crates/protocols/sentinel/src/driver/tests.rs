@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use frontend::{ConnectionBudget, Scope};
+use node::Resolver;
 use resp::{ReplyReader, Value, Version};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
@@ -15,7 +16,7 @@ use super::hello::{Listener, Sources};
 use super::link::{Job, ServerLink};
 use super::liveness::Liveness;
 use super::{Dialer, DriverSettings};
-use crate::controller::{Address, Command, Input, Reply};
+use crate::controller::{Address, Command, Input, Reply, Server, Topology};
 use crate::tables::SetOptions;
 
 const INFO: &str = "run_id:aa\r\nrole:master\r\nmaster_repl_offset:7\r\n";
@@ -79,8 +80,12 @@ impl TestLink {
     fn start_with(address: &Address, dialer: &Dialer) -> TestLink {
         let (jobs, queue) = mpsc::channel(1);
         let (sender, inputs) = mpsc::channel(8);
-        let liveness = Liveness::new(dialer.clone());
-        let link = ServerLink::new(dialer.clone(), address.clone(), liveness.watch(address.clone(), sender.clone()));
+        let liveness = Liveness::new();
+        let link = ServerLink::new(
+            dialer.clone(),
+            address.clone(),
+            liveness.watch(address.clone(), dialer.clone(), sender.clone()),
+        );
         tokio::spawn(link.run(queue, sender));
         tokio::spawn(async move { liveness.run().await });
         TestLink { jobs, inputs, options: SetOptions::default() }
@@ -379,4 +384,37 @@ fn files_for_tls_are_checked_by_their_keys() {
     let settings = DriverSettings { tls_authorities: Some("ca.pem".to_owned()), ..DriverSettings::default() };
     let error = Dialer::open(&settings, folder.path()).err().unwrap();
     assert!(error.starts_with("sentinel.server_tls_authorities") && error.ends_with("no certificate found"), "{error}");
+}
+
+#[tokio::test]
+async fn while_dns_fails_the_last_ip_address_serves_only_for_the_process_in_the_row() {
+    let (listener, direct) = listener().await;
+    let address = Address { host: "cache.shop.test".to_owned(), ..direct };
+    let mut without_dns = dialer(&DriverSettings::default());
+    without_dns.resolver = Resolver::new(Duration::ZERO, |_| Err(std::io::Error::other("SERVFAIL")));
+    let row = |run_id: &str| {
+        let master =
+            Server { run_id: run_id.to_owned(), last_ip: "127.0.0.1".to_owned(), ..Server::at(address.clone()) };
+        Topology { master, ..Topology::default() }
+    };
+
+    let dialer = without_dns.for_set(&row("bb"));
+    let mut link = TestLink::start_with(&address, &dialer);
+    let reply = link.poll(&listener, Value::bulk(INFO)).await;
+    assert!(
+        matches!(&reply, Reply::Unresolved(error) if error.starts_with("cannot resolve cache.shop.test")),
+        "{reply:?}"
+    );
+
+    let reply = link.poll(&listener, Value::error("NOAUTH Authentication required.")).await;
+    assert!(matches!(reply, Reply::Unresolved(_)), "{reply:?}");
+
+    dialer.follow(&row("aa"));
+    link.ask(None, LONG);
+    let mut peer = Peer::greet(&listener).await;
+    for _ in ["the check", "the poll"] {
+        peer.answer("INFO", Value::bulk(INFO)).await;
+    }
+    let Reply::Answered { info, .. } = link.reply().await else { panic!("the poll failed") };
+    assert_eq!(info.ip, Some([127, 0, 0, 1].into()));
 }

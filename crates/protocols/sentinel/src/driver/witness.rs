@@ -31,7 +31,7 @@ impl Shared {
         let limit = Duration::from_millis(set.options.down_after_milliseconds / 2);
         let limit = limit.clamp(PROBE_TIMEOUT_MIN, PROBE_TIMEOUT_MAX);
         let probe = async {
-            let mut connection = self.dialer.open_connection(address, limit / 2).await?;
+            let mut connection = self.dialer.for_set(&set.topology).open_connection(address, limit / 2).await?;
             connection.log_in(&access).await?;
             connection.info(&access).await
         };

@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -140,6 +140,16 @@ impl Server {
     /// Kills it with SIGKILL, and waits until it is gone.
     pub fn kill(&mut self) {
         self.process = None;
+    }
+
+    /// Stops it cleanly, as SIGTERM does, and waits until it is gone.
+    ///
+    /// # Errors
+    /// Fails if it does not run, or refuses.
+    pub fn shut_down(&mut self) -> anyhow::Result<()> {
+        ensure!(self.client()?.call(&["SHUTDOWN"]).is_err(), "the server refuses SHUTDOWN");
+        self.kill();
+        Ok(())
     }
 
     /// Kills it if it runs, and starts it from its files.

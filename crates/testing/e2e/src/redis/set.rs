@@ -167,7 +167,11 @@ impl ReplicaSet {
         self.servers.iter().filter(|server| server.pid().is_some())
     }
 
-    fn check_roles(&self, master: usize) -> anyhow::Result<()> {
+    /// Checks once that this server is a master, and that all other running servers are linked to it.
+    ///
+    /// # Errors
+    /// Fails if not.
+    pub fn check_roles(&self, master: usize) -> anyhow::Result<()> {
         let master = &self.servers[master];
         ensure!(master.info("role")? == "master", "{} is no master", master.address());
         for (index, replica) in self.running().filter(|server| server.address() != master.address()).enumerate() {

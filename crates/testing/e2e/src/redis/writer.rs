@@ -15,6 +15,8 @@ use super::{Client, master_address};
 
 /// The pause after each write, and after each error.
 const PAUSE: Duration = Duration::from_millis(2);
+/// The same for an application with an ordinary load.
+const ORDINARY_PAUSE: Duration = Duration::from_millis(20);
 /// The key of the Redis set with the numbers.
 const KEY: &str = "written";
 
@@ -26,6 +28,9 @@ pub struct Writer {
 
 #[derive(Default)]
 struct Shared {
+    pause: Duration,
+    /// Each write also adds a key that expires after a second.
+    adds_expiring_keys: bool,
     is_stopping: AtomicBool,
     written: Mutex<Written>,
 }
@@ -40,7 +45,20 @@ impl Writer {
     /// # Errors
     /// Fails if no write succeeds.
     pub fn start(sentinels: Vec<String>, name: &str, timeout: Duration) -> anyhow::Result<Writer> {
-        let shared = Arc::new(Shared::default());
+        Writer::run(Shared { pause: PAUSE, ..Shared::default() }, sentinels, name, timeout)
+    }
+
+    /// The same with at most 50 writes a second, beside keys that expire.
+    ///
+    /// # Errors
+    /// Fails if no write succeeds.
+    pub fn start_ordinary(sentinels: Vec<String>, name: &str, timeout: Duration) -> anyhow::Result<Writer> {
+        let shared = Shared { pause: ORDINARY_PAUSE, adds_expiring_keys: true, ..Shared::default() };
+        Writer::run(shared, sentinels, name, timeout)
+    }
+
+    fn run(shared: Shared, sentinels: Vec<String>, name: &str, timeout: Duration) -> anyhow::Result<Writer> {
+        let shared = Arc::new(shared);
         let name = name.to_owned();
         let own = Arc::clone(&shared);
         let thread = spawn(move || {
@@ -48,7 +66,7 @@ impl Writer {
             for sentinel in sentinels.iter().cycle().take_while(|_| !own.is_stopping.load(Ordering::Relaxed)) {
                 // Errors are expected during a failover. The next Sentinel names the master.
                 let _ = own.write(sentinel, &name, timeout, &mut number);
-                sleep(PAUSE);
+                sleep(own.pause);
             }
         });
         let writer = Writer { shared, thread: Some(thread) };
@@ -99,7 +117,10 @@ impl Shared {
             *number += 1;
             master.ok(&["SADD", KEY, &number.to_string()])?;
             self.written().0.push((*number, Instant::now()));
-            sleep(PAUSE);
+            if self.adds_expiring_keys {
+                master.ok(&["SET", &format!("expiring-{number}"), "1", "PX", "1000"])?;
+            }
+            sleep(self.pause);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@
 mod access;
 mod leader;
 mod moving;
-mod provisional;
+mod restarts;
 mod servers;
 
 use anyhow::ensure;
@@ -17,8 +17,8 @@ use rustix::process::Signal;
 use test_kit::wait_until;
 
 const NAME: &str = "orders";
-/// No stall of the machine makes a server count as down.
-const NEVER_DOWN: [&str; 1] = ["sentinel.down_after=600s"];
+/// No stall of the machine makes a server count as down. A killed master is still replaced.
+const NEVER_DOWN: [&str; 2] = ["sentinel.down_after=600s", "sentinel.fast_failover=true"];
 
 /// Members, and the Sentinel address of the first.
 fn start_members(count: usize, settings: &[&str]) -> (Ensemble, String) {

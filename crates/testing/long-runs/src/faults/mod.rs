@@ -9,12 +9,14 @@
 //! | [`results`] | verdicts and the table |
 //! | [`soak`] | all protocols on one cluster, under random faults |
 //! | [`operations`] | the same clients on the package under systemd, through an operator's year |
+//! | [`restarts`] | ordinary restarts of Redis servers, under members and under Sentinels |
 
 mod lab;
 mod members;
 mod meter;
 pub(crate) mod network;
 pub(crate) mod operations;
+pub(crate) mod restarts;
 mod results;
 mod scenario;
 pub(crate) mod soak;
@@ -93,7 +95,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
         let workers: Vec<_> = (0..arguments.jobs.max(1)).map(|_| scope.spawn(work)).collect();
         workers.into_iter().try_for_each(|worker| worker.join().map_err(|_| anyhow!("a worker has panicked"))?)
     })?;
-    say(&format!("\n{}\n", results.table(&plan)))?;
+    say(&format!("\n{}\n", results.table(&plan, ToString::to_string)))?;
+    say(&format!("Failed requests:\n\n{}\n", results.table(&plan, |outcome| outcome.failed_requests.to_string())))?;
     let mut failures = Vec::new();
     for (system, scenarios) in &plan {
         for scenario in scenarios {

@@ -63,14 +63,15 @@ impl Results<'_> {
     }
 
     /// A row for each scenario, and a column for each protocol. The original's outcome stands in brackets.
-    pub(super) fn table(&self, plan: &[(&System, Vec<Scenario>)]) -> String {
+    pub(super) fn table(&self, plan: &[(&System, Vec<Scenario>)], shown: fn(&Outcome) -> String) -> String {
         let names: Vec<&str> = plan.iter().map(|(system, _)| system.name).collect();
         let mut lines =
             vec![format!("| scenario | {} |", names.join(" | ")), format!("|---|{}", "---|".repeat(names.len()))];
         for scenario in plan.iter().flat_map(|(_, scenarios)| scenarios) {
             let cell = |(system, _): &(&System, _)| {
-                let own = self.read(system, Side::Conclave, scenario).map(|own| own.to_string());
-                let original = self.read(system, Side::Original, scenario).map(|original| format!("({original})"));
+                let own = self.read(system, Side::Conclave, scenario).as_ref().map(shown);
+                let original =
+                    self.read(system, Side::Original, scenario).map(|original| format!("({})", shown(&original)));
                 own.into_iter().chain(original).collect::<Vec<_>>().join(" ")
             };
             let line = format!("| {} | {} |", scenario.name, plan.iter().map(cell).collect::<Vec<_>>().join(" | "));

@@ -66,7 +66,7 @@ impl Controller {
     pub(crate) fn new(term: u64, topology: Topology, options: Options, now: Duration) -> Controller {
         Controller {
             term,
-            health: Health::new(topology.master.is_down, now),
+            health: Health::new(now),
             topology,
             options,
             servers: BTreeMap::new(),
@@ -257,10 +257,6 @@ impl Controller {
     /// The last answer of the process that the row names as the master.
     pub(super) fn master_sample(&self) -> Option<&Sample> {
         self.master_sample.as_ref().filter(|sample| sample.info.run_id == self.topology.master.run_id)
-    }
-
-    pub(super) fn term(&self) -> u64 {
-        self.term
     }
 
     pub(super) fn now(&self) -> Duration {

@@ -49,11 +49,7 @@ impl Controller {
     pub(super) fn diagnose(&mut self) {
         self.note_new_links();
         let found = self.find_fault();
-        let has_recovered = found.is_none() && !self.topology.master.is_down;
-        let has_replica =
-            self.topology.replicas.iter().any(|replica| replica.is_eligible() && self.info(replica).is_some());
-        self.health.note_outage(self.is_master_overdue(), has_recovered, has_replica);
-        let Some(fault) = self.health.note_fault(found, self.turn) else { return };
+        let Some(fault) = self.health.note_fault(found, self.turn, self.now) else { return };
         if fault.since == self.turn {
             self.alerted_at = self.now;
         }

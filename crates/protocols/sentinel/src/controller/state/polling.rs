@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::controller::observed::Observed;
-use crate::controller::{Action, Address, Controller, Failover, MasterData, Phase, Turn};
+use crate::controller::{Action, Address, Controller, Failover, Phase, Turn};
 
 /// The time between two polls of a replica while writes wait for it.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
@@ -97,22 +97,16 @@ impl Controller {
         };
         // A former master that returns takes writes until it is repointed.
         let is_awaited = replica.is_some_and(|replica| replica.needs_repoint);
-        // Its start script may also make it a replica, and it would copy a master that has lost its data.
-        let is_at_risk = self
-            .topology
-            .provisional
-            .as_ref()
-            .is_some_and(|provisional| provisional.may_return && provisional.master_data() == MasterData::Lost);
-        let is_urgent = (is_at_risk && is_recent) || self.now < self.alerted_at + RESTART_TIME;
+        let is_urgent = self.now < self.alerted_at + RESTART_TIME;
         if is_awaited && is_urgent && info.is_none_or(|info| info.is_loading) {
             return RESTART_INTERVAL;
         }
         let is_troubled = self.health.fault().is_some() || self.topology.failover.is_some() || is_awaited;
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
-        if (is_recent && is_troubled) || is_suspected(master) || is_failing {
+        // The replicas copy the master as soon as it has loaded its data, however long that takes.
+        let is_loading = address == master && info.is_some_and(|info| info.is_loading);
+        if (is_recent && is_troubled) || is_loading || is_suspected(master) || is_failing {
             self.options.fast_interval()
-        } else if address == master && self.info(&self.topology.master).is_some_and(|info| info.aof_bytes.is_some()) {
-            self.options.durable_interval()
         } else {
             self.options.interval()
         }

@@ -87,7 +87,7 @@ fn a_killed_master_gets_one_successor_wherever_the_leader_changes() {
 
 #[test]
 fn an_empty_restart_ends_with_one_master_wherever_the_leader_changes() {
-    // A write to the restarted master would have it held.
+    // A write to the restarted master would be lost.
     let begin = |world: &mut World| {
         world.is_writing = false;
         world.run(milliseconds(20));

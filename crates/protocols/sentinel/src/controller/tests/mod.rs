@@ -1,11 +1,11 @@
 //! Tests of the controller, against model servers and in model time.
 
 mod following;
+mod held;
 mod leader_changes;
 mod membership;
 mod partial_faults;
 mod planned;
-mod provisional;
 mod repair;
 mod restarts;
 mod server;

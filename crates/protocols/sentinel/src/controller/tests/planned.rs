@@ -171,7 +171,7 @@ fn an_empty_restart_right_after_an_abort_wipes_no_replica() {
     let data = world.servers[0].data.clone();
     world.restart(0, None);
     world.elect();
-    world.settle_by_operator();
+    world.settle();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 

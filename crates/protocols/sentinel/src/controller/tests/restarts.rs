@@ -3,7 +3,7 @@
 use super::server::{Access, Model, address};
 use super::world::World;
 use super::{milliseconds, seconds};
-use crate::controller::Address;
+use crate::controller::Loaded;
 use crate::view::problems_of;
 
 /// A set with append-only files.
@@ -39,31 +39,10 @@ fn a_master_that_restarts_ahead_of_its_replica_keeps_its_writes() {
             world.restart_from_disk(0);
             world.servers[0].is_loading = true;
             world.run(seconds(8));
-            assert!(world.row.master.is_down && world.obstacle().contains("may return"), "{}", world.obstacle());
+            assert!(world.row.master.is_down && world.obstacle().contains("loads its data"), "{}", world.obstacle());
             world.servers[0].is_loading = false;
             world.settle();
             assert_eq!((world.master(), world.lost()), (0, 0), "{is_linked}, {is_leader_new}, {pause:?}");
-        }
-    }
-}
-
-#[test]
-fn a_replica_without_a_link_may_lack_writes_that_came_after_the_last_poll() {
-    for (sets, unlinked_for) in [(1, milliseconds(50)), (1000, milliseconds(250))] {
-        for phase in 0..10 {
-            let mut world = durable(1);
-            world.configure(|options| options.sets = sets);
-            world.is_writing = false;
-            world.run(milliseconds(1000 + 20 * phase));
-            world.servers[1].cannot_link = true;
-            world.run(unlinked_for);
-            world.servers[0].data.push(0);
-            world.acknowledged.push(0);
-            world.kill(0);
-            world.run(seconds(2));
-            world.restart_from_disk(0);
-            world.settle();
-            assert_eq!((world.master(), world.lost()), (0, 0), "{sets} sets, phase {phase}");
         }
     }
 }
@@ -91,29 +70,90 @@ fn without_fast_failover_a_master_keeps_the_writes_that_no_poll_has_seen() {
 }
 
 #[test]
-fn a_master_that_returns_with_less_than_it_had_is_replaced_unless_its_offset_is_the_highest() {
-    for has_append_only_file in [true, false] {
-        for percent in [0, 90, 110] {
-            let mut world = stopped_ahead(false);
-            world.run(seconds(1));
-            let history = world.servers[0].history.clone();
-            let kept = world.servers[1].data.len() * percent / 100;
-            world.restart_from_disk(0);
-            world.is_writing = false;
-            world.servers[0].data.truncate(kept);
-            if !has_append_only_file {
-                world.servers[0].previous = (history, kept);
-                world.servers[0].has_append_only_file = false;
-            }
-            // A shorter append-only file may still have writes that the replica lacks.
-            if has_append_only_file && percent > 0 {
-                world.settle_by_operator();
-            } else {
-                world.settle();
-            }
-            let stays = !has_append_only_file && percent > 100;
-            assert_eq!(world.master(), usize::from(!stays), "{has_append_only_file}, {percent} %");
+fn a_master_that_returns_with_provably_less_than_a_replica_is_replaced() {
+    // The source of its data, their size beside the replica's, and the master afterwards.
+    let cases = [
+        (Loaded::Nothing, 0, 1),
+        (Loaded::Snapshot, 90, 1),
+        (Loaded::Snapshot, 110, 0),
+        (Loaded::AppendOnlyFile, 10, 0),
+        (Loaded::Unknown, 10, 1),
+        (Loaded::Unknown, 90, 0),
+    ];
+    for (loaded, percent, master) in cases {
+        let mut world = stopped_ahead(false);
+        world.run(seconds(1));
+        let history = world.servers[0].history.clone();
+        let kept = world.servers[1].data.len() * percent / 100;
+
+        world.restart_from_disk(0);
+        world.is_writing = false;
+        world.servers[0].data.truncate(kept);
+        world.servers[0].loaded = loaded;
+        if loaded == Loaded::Snapshot {
+            world.servers[0].previous = (history, kept);
         }
+        world.settle();
+        assert_eq!(world.master(), master, "{loaded:?}, {percent} %");
+    }
+}
+
+#[test]
+fn the_record_of_a_copy_names_what_it_has_erased() {
+    let mut world = World::new(1);
+    world.servers[0].access = Access::Cut;
+    world.servers[0].is_isolated = true;
+    world.until(seconds(10), |world| world.master() == 1);
+    world.is_writing = false;
+    world.servers[0].access = Access::Open;
+    world.servers[0].is_isolated = false;
+    world.settle();
+    assert!(
+        world.recorded(&format!("it had {} bytes of writes that the master lacks", world.lost())),
+        "{:#?}",
+        world.records
+    );
+
+    world.kill(1);
+    world.until(seconds(10), |world| world.master() == 0);
+    let keys = world.servers[1].data.len();
+    world.is_writing = false;
+    world.restart_from_disk(1);
+    world.settle();
+    assert!(world.recorded(&format!("it had {keys} keys, and no offset tells")), "{:#?}", world.records);
+}
+
+#[test]
+fn a_planned_failover_erases_nothing() {
+    let mut world = World::new(2);
+    world.row.request_failover().unwrap();
+    world.until(seconds(1), |world| world.master() != 0);
+    world.settle();
+    assert!(!world.recorded("replaced the data"));
+}
+
+#[test]
+fn an_outdated_former_master_waits_for_the_last_master_until_the_failover_timeout_or_a_command() {
+    type Ending = fn(&mut World);
+    let endings: [(Ending, usize); 3] = [
+        (|world| world.restart_from_disk(1), 1),
+        (|world| world.row.request_failover().unwrap(), 0),
+        (|world| world.run(seconds(12)), 0),
+    ];
+    for (ending, master) in endings {
+        let mut world = durable(1);
+        world.kill(0);
+        world.until(seconds(1), |world| world.master() == 1);
+        world.run(seconds(1));
+        world.kill(1);
+        world.restart_from_disk(0);
+        world.run(seconds(170));
+        assert!(matches!(problems_of(&world.row), [true, ..]) && world.master() == 1);
+        assert!(world.obstacle().contains("has missed a failover"), "{}", world.obstacle());
+
+        ending(&mut world);
+        world.settle();
+        assert_eq!(world.master(), master);
     }
 }
 
@@ -159,7 +199,7 @@ fn a_master_without_an_offset_on_its_disk_stays_although_some_keys_have_expired(
     let mut world = stopped_ahead(false);
     let keys = world.servers[1].data.len() - 50;
     world.restart_from_disk(0);
-    world.servers[0].has_append_only_file = false;
+    world.servers[0].loaded = Loaded::Unknown;
     world.servers[0].data.truncate(keys);
     world.until(seconds(1), |world| world.recorded("kept the restarted master"));
 }
@@ -216,7 +256,7 @@ fn a_master_that_returns_right_after_the_switch_is_found_within_milliseconds() {
     }
 }
 
-/// A set whose servers have been dead for a while. The first replica lacks the last writes.
+/// A set whose servers and members have been dead for a while. The first replica lacks the last writes.
 fn after_power_cut() -> World {
     let mut world = durable(2);
     world.kill(1);
@@ -224,6 +264,8 @@ fn after_power_cut() -> World {
     world.kill(2);
     world.kill(0);
     world.run(seconds(20));
+    world.leaders.clear();
+    world.elect();
     world
 }
 
@@ -238,12 +280,7 @@ fn after_a_power_cut_the_best_replica_replaces_a_master_that_stays_away_or_is_em
         world.run(seconds(3));
         world.is_writing = false;
         master_returns(&mut world);
-        // Append-only files have no offsets, so nothing proves that one replica has the data of the other.
-        if winner == 0 {
-            world.settle();
-        } else {
-            world.settle_by_operator();
-        }
+        world.settle();
         assert_eq!((world.master(), world.lost()), (winner, 0));
     }
 }
@@ -257,12 +294,7 @@ fn a_replica_that_an_operator_promotes_replaces_a_dead_master() {
         world.servers[2].promote();
         world.until(seconds(if pause.is_zero() { 9 } else { 1 }), |world| world.master() == 2);
         world.restart_from_disk(0);
-        // A promotion that the leader has not seen may be a restart with a wrong file.
-        if pause.is_zero() {
-            world.settle_by_operator();
-        } else {
-            world.settle();
-        }
+        world.settle();
         assert_eq!((world.master(), world.lost()), (2, 0));
     }
 }
@@ -290,17 +322,17 @@ fn empty_replicas_wait_for_their_master_until_the_failover_timeout() {
             world.restart_from_disk(2);
             world.servers[2].priority = 0;
         }
-        world.run(seconds(150));
+        world.run(seconds(170));
         assert!(world.row.master.is_down && world.commands.is_empty());
         world.run(seconds(15));
         world.kill(2);
         world.run(seconds(10));
-        assert_eq!(world.master(), usize::from(!has_data_left), "{}", world.obstacle());
+        assert_eq!(world.master(), 1, "{}", world.obstacle());
     }
 }
 
 #[test]
-fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_held() {
+fn a_former_master_with_a_replica_outside_the_set_is_repointed() {
     for is_listed in [true, false] {
         let mut world = durable(1);
         world.servers.push(Model::new("backup", Some(address(0))));
@@ -313,10 +345,8 @@ fn a_former_master_with_a_replica_outside_the_set_is_repointed_or_held() {
         world.run(seconds(10));
         world.servers[2].cannot_link = false;
         world.restart_from_disk(0);
-        world.run(seconds(if is_listed { 1 } else { 80 }));
-        let upstream = if is_listed { address(1) } else { Address::new("127.0.0.1", 0) };
-        assert_eq!(world.servers[0].upstream, Some(upstream));
-        assert_eq!(world.held(), if is_listed { vec![] } else { vec![0] });
+        world.run(seconds(if is_listed { 1 } else { 9 }));
+        assert_eq!(world.servers[0].upstream, Some(address(1)));
     }
 }
 
@@ -335,4 +365,39 @@ fn servers_that_cannot_save_their_roles_are_reported_and_restart_without_a_loss(
     world.servers.iter_mut().for_each(|server| server.forbidden.clear());
     world.until(seconds(32), |world| !problems_of(&world.row).contains(&true));
     assert!(world.servers.iter().all(|server| server.saved_upstream == server.upstream));
+}
+
+#[test]
+fn a_former_master_that_rejects_its_new_role_is_reported() {
+    let mut world = durable(1);
+    world.kill(0);
+    world.until(seconds(1), |world| world.master() == 1);
+    world.servers[0].forbidden.push("SLAVEOF");
+    world.restart_from_disk(0);
+    world.run(seconds(2));
+    assert_eq!(world.leaders[0].controller.second_master(), Some(&address(0)));
+}
+
+#[test]
+fn a_former_master_that_hung_for_long_replaces_its_dead_successor_in_the_end() {
+    let mut world = World::new(1);
+    world.servers[0].is_hung = true;
+    world.until(seconds(10), |world| world.master() == 1);
+    world.run(seconds(60));
+    world.kill(1);
+    world.servers[0].is_hung = false;
+    world.run(seconds(170));
+    assert_eq!(world.master(), 1);
+    world.until(seconds(15), |world| world.master() == 0);
+}
+
+#[test]
+fn a_stale_replica_with_data_comes_before_an_empty_one() {
+    let mut world = World::new(2);
+    world.servers[2].cannot_link = true;
+    world.run(seconds(60));
+    world.kill(0);
+    world.restart(1, Some(0));
+    world.until(seconds(190), |world| world.master() != 0);
+    assert_eq!(world.master(), 2);
 }

@@ -5,7 +5,7 @@ use std::mem::replace;
 use std::time::Duration;
 
 use super::{milliseconds, seconds};
-use crate::controller::{Address, Command, Info, Input, Link, ListedReplica, Upstream, Words};
+use crate::controller::{Address, Command, Info, Input, Link, ListedReplica, Loaded, Upstream, Words};
 
 /// The transfer of a full copy takes this time.
 const COPY: Duration = Duration::from_secs(1);
@@ -58,10 +58,7 @@ pub(super) struct Model {
     pub(super) uncounted: usize,
     /// The first write in the backlog. `None` without a backlog.
     pub(super) backlog_start: Option<usize>,
-    /// The process has run a write, also from its master or from its append-only file.
-    pub(super) is_changed: bool,
-    /// The process has started without a file.
-    pub(super) has_loaded_nothing: bool,
+    pub(super) loaded: Loaded,
     /// Its RDB file. A full copy leaves one, also without persistence.
     pub(super) snapshot: Option<Snapshot>,
     /// The writes that full copies have erased.
@@ -109,16 +106,20 @@ impl Model {
         Model { run_id, history, upstream, saved_upstream, ..model }
     }
 
-    /// Runs the write of a client.
+    /// Runs a write of a client, or of the server itself.
     pub(super) fn write(&mut self, write: u64) {
-        self.append(write);
-        self.is_changed = true;
-    }
-
-    /// The same for a write of the server itself.
-    pub(super) fn append(&mut self, write: u64) {
         self.data.push(write);
         self.uncounted += usize::from(self.backlog_start.is_none());
+    }
+
+    /// Notes that this new process has read its data from its disk.
+    pub(super) fn note_load(&mut self) {
+        self.loaded = match (self.has_append_only_file, self.data.is_empty()) {
+            (true, true) => Loaded::Unknown,
+            (true, false) => Loaded::AppendOnlyFile,
+            (false, true) => Loaded::Nothing,
+            (false, false) => Loaded::Snapshot,
+        };
     }
 
     pub(super) fn offset(&self) -> u64 {
@@ -232,13 +233,10 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         is_fenced: server.is_fenced,
         keys: (writes - 2 * deletions).saturating_sub(server.deleted_keys),
         previous_offset: u64::try_from(server.previous.1.saturating_sub(server.uncounted)).unwrap(),
-        aof_bytes: server.has_append_only_file.then_some(writes),
-        aof_base_bytes: 0,
-        has_backlog: server.backlog_start.is_some(),
-        is_unchanged: !server.is_changed,
-        has_loaded_nothing: server.has_loaded_nothing,
+        loaded: server.loaded,
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
         rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
+        ip: None,
     }
 }
 
@@ -279,7 +277,6 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
         replica.history.clone_from(&master.history);
         replica.uncounted = master.uncounted;
         replica.backlog_start = Some(master.data.len());
-        replica.has_loaded_nothing = false;
         replica.save();
     } else if replica.history != master.history {
         replica.previous = (replica.history.clone(), replica.data.len());
@@ -289,7 +286,6 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
     replica.copy_began = None;
     if !replica.is_lagging {
         let missing = master.data.get(replica.data.len()..).unwrap_or_default();
-        replica.is_changed |= !missing.is_empty();
         replica.data.extend_from_slice(missing);
     }
     !is_partial

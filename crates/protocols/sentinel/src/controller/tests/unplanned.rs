@@ -237,7 +237,7 @@ fn a_replica_without_the_data_is_never_promoted() {
     type Damage = fn(&mut World);
     let damages: [(Damage, &str); 3] = [
         (|world| world.servers[1].priority = 0, "has priority 0"),
-        (|world| world.restart(1, Some(0)), "does not hold the master's data"),
+        (|world| world.restart(1, Some(0)), "is empty, so the master has failover-timeout"),
         (
             |world| {
                 world.servers[1].cannot_link = true;
@@ -245,7 +245,7 @@ fn a_replica_without_the_data_is_never_promoted() {
                 world.leaders.clear();
                 world.elect();
             },
-            "had no link for 10 times",
+            "had no link for 9 times",
         ),
     ];
     for (damage, flaw) in damages {
@@ -280,7 +280,7 @@ fn an_empty_restart_keeps_all_data_and_repoints_all_replicas_at_once() {
     assert!(world.servers[2..].iter().all(|server| server.upstream == Some(address(1))));
     // The writer has put keys into the restarted process, and must not stay there.
     world.until(milliseconds(100), |world| world.servers[0].upstream.is_some());
-    world.settle_by_operator();
+    world.settle();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 
@@ -306,7 +306,7 @@ fn a_restarted_master_that_answers_first_after_a_partition_wipes_no_replica() {
     world.restart(0, None);
     world.run(milliseconds(300));
     world.servers.iter_mut().for_each(|server| server.access = Access::Open);
-    world.settle_by_operator();
+    world.settle();
     assert!(world.servers.iter().all(|server| server.data.starts_with(&data)));
 }
 
@@ -317,7 +317,7 @@ fn servers_that_restart_as_replicas_of_each_other_get_a_master_with_data() {
         for (index, data) in data.iter().enumerate() {
             world.restart(index, Some(1 - index));
             world.servers[index].data.clone_from(data);
-            world.servers[index].has_loaded_nothing = data.is_empty();
+            world.servers[index].note_load();
         }
         world.settle();
         assert_eq!(world.master(), winner);

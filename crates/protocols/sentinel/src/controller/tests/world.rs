@@ -74,7 +74,6 @@ impl World {
             parallel_syncs: 1,
             fence: false,
             fast_failover: true,
-            sets: 100,
             replicas_max: 8,
             catch_up_timeout: seconds(2),
             forget_after: seconds(120),
@@ -348,21 +347,6 @@ impl World {
         assert_eq!(self.servers[self.master()].data.last(), self.acknowledged.last());
     }
 
-    /// The servers that `status` reports for their data.
-    pub(super) fn held(&self) -> Vec<usize> {
-        self.row.held().map(|(server, _)| index_of(&server.address).unwrap()).collect()
-    }
-
-    /// Runs until a server is held, and refuses writes. Then an operator keeps the master, and the set settles.
-    #[track_caller]
-    pub(super) fn settle_by_operator(&mut self) {
-        self.until(seconds(30), |world| !world.held().is_empty());
-        self.run(seconds(1));
-        assert!(self.held().iter().all(|index| self.servers[*index].upstream.as_ref().is_some_and(|to| to.port == 0)));
-        self.row.keep(&address(self.master())).unwrap();
-        self.settle();
-    }
-
     pub(super) fn master(&self) -> usize {
         index_of(&self.row.master.address).unwrap()
     }
@@ -403,14 +387,14 @@ impl World {
         server.data = old.data;
         server.forbidden = old.forbidden;
         server.has_append_only_file = true;
-        server.has_loaded_nothing = false;
+        server.note_load();
     }
 
     /// Starts an empty process at the address.
     pub(super) fn restart(&mut self, index: usize, upstream: Option<usize>) {
         self.numbers += 1;
         self.servers[index] = Model::new(&format!("{index}/{}", self.numbers), upstream.map(address));
-        self.servers[index].has_loaded_nothing = true;
+        self.servers[index].note_load();
         let replicas = self.servers.iter_mut().filter(|server| server.upstream == Some(address(index)));
         replicas.for_each(|replica| replica.unlink(self.now));
     }

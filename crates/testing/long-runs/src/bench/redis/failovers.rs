@@ -41,9 +41,9 @@ pub(crate) fn compare(rounds: usize, targets: &mut Targets) -> anyhow::Result<()
     print(&format!("empty restart: keys left of {}", with_commas(KEYS.into())), "", |column| &column.keys_left)
 }
 
-/// The failovers take milliseconds, so they run one at a time.
+/// The members get the tuned value of [`DOWN_AFTER`]. Their failovers are short, so they run one at a time.
 fn measure_members(rounds: usize) -> anyhow::Result<Column> {
-    let ensemble = Ensemble::start_as_shipped(3, &[])?;
+    let ensemble = Ensemble::start_as_shipped(3, &["sentinel.down_after=1s"])?;
     let members = ensemble.members();
     let mut trials = side_by_side(0..3 * rounds, |number| Trial::with_members(members, &format!("trial-{number}")))?;
     let (timed, restarts) = trials.split_at_mut(2 * rounds);

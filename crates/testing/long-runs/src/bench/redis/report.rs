@@ -5,8 +5,8 @@ use conclave_e2e::statistics::{median, with_commas};
 
 use crate::command_line::say;
 
-/// The longest time without writes after a master is killed.
-const KILL_GAP_MILLISECONDS: f64 = 500.0;
+/// The longest time without writes after a master is killed, with a `down-after-milliseconds` of 1,000.
+const KILL_GAP_MILLISECONDS: f64 = 1500.0;
 
 /// The targets that the members have missed. The run goes on after a miss, so that it prints all figures.
 #[derive(Default)]

@@ -28,7 +28,8 @@ const ANSWER_AGE_MILLISECONDS: u64 = 3000;
 pub(crate) fn measure(sets: usize, targets: &mut Targets) -> anyhow::Result<()> {
     let kills = KILLS.min(sets);
     let servers = SmallServers::start(sets - kills)?;
-    let ensemble = Ensemble::start_as_shipped(3, &[])?;
+    // The gaps then show the leader's reaction, and not its wait.
+    let ensemble = Ensemble::start_as_shipped(3, &["sentinel.fast_failover=true"])?;
     let mut client = Client::connect(&ensemble.member("m1").sentinel)?;
     for (number, host) in (kills..).zip(servers.master_hosts()) {
         client.ok(&["SENTINEL", "MONITOR", &format!("{PREFIX}{number}"), host, &servers.port, "2"])?;

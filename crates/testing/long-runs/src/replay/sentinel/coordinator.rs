@@ -113,18 +113,6 @@ impl Coordinator {
         let lines = decisions.map(|decision| format!("\n    {}: {}", decision["action"], decision["evidence"]));
         Ok(lines.collect::<Vec<_>>().concat())
     }
-
-    /// The number of held servers, if these are members. `status` and `why` must agree on them.
-    pub(super) fn held(&self) -> anyhow::Result<Option<usize>> {
-        let Processes::Members(ensemble) = &self.processes else { return Ok(None) };
-        let held = ensemble.command("why", &["sentinel/story"])?["answer"].to_string().matches(" is held, ").count();
-        let status = ensemble.command("status", &[])?["problems"].to_string();
-        ensure!(
-            status.contains("sets_with_held_servers") == (held > 0),
-            "{held} servers are held, and status has {status}"
-        );
-        Ok(Some(held))
-    }
 }
 
 /// With the usual 10 seconds, the time of each repoint would depend on luck.

@@ -71,7 +71,7 @@ impl Story<'_> {
         let keys = servers.keys(coordinator.master(&servers.set)?)?;
         let end = keys.map_or("no master".to_owned(), |keys| format!("keys {keys:?}"));
         let hints = format!("events ended up to {delay:.1?} late{}", coordinator.decisions()?);
-        Ok((coordinator.held()?.map_or(end.clone(), |held| format!("{end}, {held} held")), hints))
+        Ok((end, hints))
     }
 }
 
@@ -82,7 +82,7 @@ fn take(event: &str, position: usize, servers: &mut Servers, coordinator: &mut C
         ["delete"] => servers.delete_next_key(coordinator.master(&servers.set)?),
         ["expire"] | [_, "wait"] => {}
         ["kill", index] => servers.set.servers[index.parse::<usize>()?].kill(),
-        ["stop", index] => servers.stop(index.parse()?)?,
+        ["stop", index] => servers.set.servers[index.parse::<usize>()?].shut_down()?,
         ["start", index] => servers.set.servers[index.parse::<usize>()?].restart()?,
         ["start", index, disk] => servers.start_with_other_disk(index.parse()?, disk == "older")?,
         ["cut", index] => servers.isolate(Some(index.parse()?))?,

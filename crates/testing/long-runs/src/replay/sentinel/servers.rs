@@ -92,13 +92,6 @@ impl Servers {
         self.write(master, &["DEL", &self.deletions.to_string()]);
     }
 
-    pub(super) fn stop(&mut self, index: usize) -> anyhow::Result<()> {
-        let server = &mut self.set.servers[index];
-        ensure!(server.client()?.call(&["SHUTDOWN"]).is_err(), "the server refuses SHUTDOWN");
-        server.kill();
-        Ok(())
-    }
-
     pub(super) fn start_with_other_disk(&mut self, index: usize, is_older: bool) -> anyhow::Result<()> {
         let disk = disk(&self.set.servers[index]);
         for path in DATA.iter().map(|name| disk.join(name)).filter(|path| path.exists()) {

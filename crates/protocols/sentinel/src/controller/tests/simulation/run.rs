@@ -282,7 +282,7 @@ impl Run {
         server.forbidden = old.forbidden;
         server.sync_delay = old.sync_delay;
         server.has_append_only_file = old.has_append_only_file;
-        server.has_loaded_nothing = server.data.is_empty() && !server.has_append_only_file;
+        server.note_load();
     }
 
     pub(super) fn wait(&mut self, time: Duration) {
@@ -475,26 +475,17 @@ impl Run {
         self.row.failover.is_none() && self.servers.iter().enumerate().all(is_right)
     }
 
-    /// An operator keeps the master if a server is held. A test that forbids a loss notices a wrong choice.
-    fn settle_with_operator(&mut self) {
-        let end = self.now + seconds(90);
-        while !self.is_settled() {
-            assert!(self.now < end, "not within 90 s: the set has one master, and the row names it");
-            if self.row.held().next().is_some() {
-                self.wait(seconds(1));
-                self.ask(Kind::Keep(self.row.master.address.clone()));
-            }
-            self.wait(TICK);
-        }
+    fn wait_for_one_master(&mut self) {
+        self.until(seconds(90), "the set has one master, and the row names it", Run::is_settled);
     }
 
     /// Waits for the end of all faults, and checks that the set has one master, also after the last late command.
     pub(super) fn settle(&mut self) {
         self.wait(self.calm_at.saturating_sub(self.now) + milliseconds(100));
-        self.settle_with_operator();
+        self.wait_for_one_master();
         if !self.late.is_empty() {
             self.release(|_, _| true);
-            self.settle_with_operator();
+            self.wait_for_one_master();
         }
         let count = self.acknowledged.len();
         // No command fences a late pause, so that may have to lapse.

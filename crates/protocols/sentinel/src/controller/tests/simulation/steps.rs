@@ -82,10 +82,6 @@ fn an_aborted_failover_loses_nothing_if_the_leader_fails_at_any_step() {
 
 const UNPLANNED: [&str; 5] = ["the commit of Promoting", "Promote", "the commit of the switch", "Repoint", "Repoint"];
 
-/// A master that returns during a provisional failover stops its writes before it copies.
-const PROVISIONAL: [&str; 6] =
-    ["the commit of Promoting", "Promote", "the commit of the switch", "Repoint", "Hold", "Repoint"];
-
 /// Lets the master fail, and checks that its successor has all writes that a replica had.
 fn replace_master(run: &mut Run, fail: impl FnOnce(&mut Run)) {
     let replicated = run.servers[1..].iter().map(|server| server.data.clone()).max_by_key(Vec::len).unwrap();
@@ -119,7 +115,7 @@ fn a_hung_master_gets_one_successor_if_the_leader_fails_at_any_step() {
 
 #[test]
 fn an_empty_restart_wipes_no_replica_if_the_leader_fails_at_any_step() {
-    at_each_step(&PROVISIONAL, |run, fate| {
+    at_each_step(&UNPLANNED, |run, fate| {
         if fate == Some(Fate::QuorumLost) {
             run.kill(0, Duration::ZERO, false);
             run.settle();

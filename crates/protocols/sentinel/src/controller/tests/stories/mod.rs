@@ -1,13 +1,10 @@
 //! Stories of faults, each run twice on model servers: under the shipped controller, and under a model of Redis's Sentinels.
 //!
-//! | a story fails if, at its end | unless |
-//! |---|---|
-//! | Conclave lacks a write that both sides have acknowledged, and that Sentinel keeps | a held server has it, or the story has destroyed it |
-//! | two servers take writes | |
-//! | Conclave has no master | Sentinel has none either, or has lost a write |
+//! A story fails in these cases:
 //!
-//! A story destroys a write if its own faults take all copies, and no full copy has erased one while there was a quorum.
-//! [`Outcome::Destroyed`] counts these.
+//! - Conclave loses more acknowledged writes than Sentinel. [`Outcome::Destroyed`] and [`Outcome::WaitedInVain`] are the exceptions.
+//! - Conclave's set needs a person: after `failover-timeout`, it takes no write or lacks a replica, and Sentinel's does not.
+//! - Two servers take writes at the end.
 //!
 //! | module | job |
 //! |---|---|
@@ -31,7 +28,9 @@ mod trial;
 use std::io::Write as _;
 
 use self::search::{PACE, Tally};
-use self::trial::{Outcome, Trial};
+use self::side::Pace;
+use self::trial::Outcome::{self, KeptMore, KeptTheSame, WaitedInVain};
+use self::trial::{Finding, Trial};
 
 fn number(name: &str, default: usize) -> usize {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
@@ -53,43 +52,70 @@ fn no_random_story_costs_more_than_under_sentinel() {
 }
 
 #[test]
+fn the_search_finds_the_price_of_fast_failover() {
+    let story = "aof aof: cut 1, write, kill 0, start 0".parse().unwrap();
+    let verdict = Trial::of(&story, Pace { fast_failover: true, ..PACE }).judge();
+    assert!(matches!(verdict, Err((Finding::KeepsLess, _))));
+}
+
+/// Each of these has failed with an earlier controller.
+const KNOWN_DEFECTS: [(&str, Outcome); 24] = [
+    // The promoted replica returns with a worse disk.
+    ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
+    ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
+    ("aof aof: kill 0, kill 1, start 1 empty, write", KeptTheSame),
+    // A new leader finds a master that has fewer keys than its replica.
+    ("aof aof: lose quorum, cut 1, write, delete, delete, kill 0, start 0", KeptTheSame),
+    // The former master has a replica outside the set.
+    ("aof aof: outside replica, kill 0, long wait", KeptTheSame),
+    // No poll has seen the cut.
+    ("aof aof: cut 1, write, kill 0, start 0", KeptTheSame),
+    ("aof aof: cut 1, write, kill 0, write, start 0", KeptTheSame),
+    // The former master is the only server that runs.
+    ("aof aof: kill 0, kill 1, start 0", KeptTheSame),
+    // The former master returns with a snapshot from before an earlier failover.
+    ("rdb rdb: write, kill 0, start 0, long wait, write, kill 1, start 1", KeptMore),
+    // Two masters stop in turn.
+    ("rdb rdb none: cut 1, stop 0, write, stop 1, start 0, long wait", KeptTheSame),
+    // The replica with the highest offset has linked after the last poll of the master.
+    ("rdb rdb none: stop 1, long wait, start 1 older, cut 2, write, kill 0, long wait", KeptTheSame),
+    // The replicas have different histories.
+    ("rdb none none: lose quorum, kill 0, start 0, kill 1, delete, start 1 older, stop 0", KeptTheSame),
+    // Sentinel finds no replica at its attempt, and waits for its next one.
+    ("rdb aof: outside replica, long wait, stop 0, long wait, write, kill 1, long wait", KeptTheSame),
+    ("aof none: cut 1, long wait, long wait, long wait, long wait, write, kill 0", KeptTheSame),
+    // Sentinel has promoted the replica while a new leader still waits.
+    ("none rdb: stop 1, kill 0, start 1 older, new leader, short wait, short wait, kill 1", WaitedInVain),
+    // The former master restarts twice while the set has no master.
+    ("none aof: outside replica, kill 0, kill 1, start 0, kill 0, start 0, start 1", KeptTheSame),
+    // A quick restart of the master stops all writes.
+    ("aof aof ttls min-replicas: kill 0, short wait, start 0", KeptTheSame),
+    // After a quick restart and a reboot, two running servers give no master.
+    ("aof aof aof ttls: kill 0, start 0, kill 1, long wait, start 1, long wait, kill 2", KeptTheSame),
+    // The new master of a quick failover restarts empty.
+    ("aof aof scripts: kill 0, write, short wait, kill 1, start 1 empty, start 0", KeptTheSame),
+    ("rdb rdb scripts: stop 0, write, short wait, kill 1, start 1 empty, start 0", KeptTheSame),
+    // The former master has more than the snapshot of the new one.
+    ("rdb none: stop 0, long wait, start 0, kill 1, long wait, start 1", KeptTheSame),
+    // The only replica starts late, with an old disk.
+    ("aof rdb: kill 0, stop 1, long wait, start 1 older, long wait, start 0", KeptTheSame),
+    // An outdated former master runs alone for a while.
+    ("aof aof: kill 0, long wait, write, kill 1, start 0, long wait, start 1", KeptMore),
+    ("aof aof scripts: kill 0, long wait, write, kill 1, start 0, long wait, start 1", KeptMore),
+];
+
+#[test]
 fn the_stories_of_known_defects_end_well() {
-    use Outcome::{Held, KeptMore, KeptTheSame};
-    let known = [
-        // The promoted replica returns with a worse disk.
-        ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
-        ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
-        ("aof aof: kill 0, kill 1, start 1 empty, write", Held),
-        // A new leader finds a master that has fewer keys than its replica.
-        ("aof aof: lose quorum, cut 1, write, delete, delete, kill 0, start 0", KeptTheSame),
-        // The former master has a replica outside the set.
-        ("aof aof: outside replica, kill 0, long wait", Held),
-        // No poll has seen the cut.
-        ("aof aof: cut 1, write, kill 0, start 0", KeptTheSame),
-        ("aof aof: cut 1, write, kill 0, write, start 0", Held),
-        // The former master is the only server that runs.
-        ("aof aof: kill 0, kill 1, start 0", KeptTheSame),
-        // The former master returns with a snapshot from before an earlier failover.
-        ("rdb rdb: write, kill 0, start 0, long wait, write, kill 1, start 1", KeptMore),
-        // A second failover, before the first one is final.
-        ("rdb rdb none: cut 1, stop 0, write, stop 1, start 0, long wait", Held),
-        // The replica with the highest offset has linked after the last poll of the master.
-        ("rdb rdb none: stop 1, long wait, start 1 older, cut 2, write, kill 0, long wait", KeptTheSame),
-        // The replicas have different histories.
-        ("rdb none none: lose quorum, kill 0, start 0, kill 1, delete, start 1 older, stop 0", Held),
-        // Sentinel finds no replica at its attempt, and waits for its next one.
-        ("rdb aof: outside replica, long wait, stop 0, long wait, write, kill 1, long wait", KeptTheSame),
-        ("aof none: cut 1, long wait, long wait, long wait, long wait, write, kill 0", Held),
-        // Sentinel has promoted the replica while a new leader still waits.
-        ("none rdb: stop 1, kill 0, start 1 older, new leader, short wait, short wait, kill 1", Held),
-        // The former master restarts twice while the set has no master.
-        ("none aof: outside replica, kill 0, kill 1, start 0, kill 0, start 0, start 1", KeptMore),
-    ];
-    for (story, expected) in known {
-        let trial = Trial::of(&story.parse().unwrap(), PACE);
-        let verdict = trial.judge().map_err(|(finding, end)| format!("{finding:?}: {}", end.describe()));
-        assert_eq!(verdict, Ok(expected), "{story}");
+    let mut differences = Vec::new();
+    for (story, expected) in KNOWN_DEFECTS {
+        match Trial::of(&story.parse().unwrap(), PACE).judge() {
+            Ok(outcome) if outcome == expected => {}
+            Ok(outcome) => differences.push(format!("{outcome:?}: {story}")),
+            Err((finding, end)) => differences.push(format!("{finding:?}: {}", end.describe())),
+        }
     }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+
     if let Ok(story) = std::env::var("CONCLAVE_STORY") {
         let trial = Trial::of(&story.parse().unwrap(), PACE);
         let mut tally = Tally::default();

@@ -21,6 +21,7 @@ const DURATION_MAX: Duration = Duration::from_secs(60);
 const PACE: Pace = Pace {
     down_after: Duration::from_secs(10),
     failover_timeout: Duration::from_secs(180),
+    fast_failover: false,
     after_change: Duration::from_millis(1500),
     after_stop: Duration::from_millis(1500),
     after_start: Duration::from_secs(5),
@@ -28,6 +29,7 @@ const PACE: Pace = Pace {
     long_wait: Duration::from_secs(18),
     sync_delay: Duration::from_secs(1),
     sentinel_delay: Duration::from_secs(1),
+    sentinel_retry: Duration::from_secs(360),
     prefers_last_server: false,
     is_outside_replica_quick: true,
 };
@@ -42,11 +44,10 @@ fn end<C: Coordinator>(side: &mut Side<C>, story: &Story) -> String {
 fn line(story: &Story, pace: Pace) -> String {
     let servers = pace.servers(&story.servers);
     let sentinels = Sentinels::new(servers.clone(), 0, pace, Duration::ZERO);
-    let sentinel = end(&mut Side::new(sentinels, &story.servers, pace), story);
-    let mut side = Side::new(conclave(servers, &pace), &story.servers, pace);
-    let conclave = end(&mut side, story);
+    let sentinel = end(&mut Side::new(sentinels, story, pace), story);
+    let conclave = end(&mut Side::new(conclave(servers, &pace), story, pace), story);
     let waits: Vec<u128> = story.events.iter().map(|event| PACE.after(*event).as_millis()).collect();
-    format!("{story} | {waits:?} | {sentinel} | {conclave}, {} held", side.coordinator.held().len())
+    format!("{story} | {waits:?} | {sentinel} | {conclave}")
 }
 
 fn head() -> String {

@@ -8,13 +8,14 @@ use std::time::Duration;
 use sim::rng::Rng;
 
 use super::side::Pace;
-use super::story::{Event, PERSISTENCE, Persistence, Story};
+use super::story::{Event, HABITS, PERSISTENCE, Persistence, Story};
 use super::trial::{Finding, Outcome, Trial};
 
 /// A change takes less time than a poll, and a start less than a full copy. Two short waits stay below `down_after`, three do not.
 pub(super) const PACE: Pace = Pace {
     down_after: Duration::from_secs(5),
     failover_timeout: Duration::from_secs(30),
+    fast_failover: false,
     after_change: Duration::from_millis(10),
     after_stop: Duration::from_millis(300),
     after_start: Duration::from_millis(300),
@@ -22,6 +23,8 @@ pub(super) const PACE: Pace = Pace {
     long_wait: Duration::from_secs(12),
     sync_delay: Duration::from_secs(1),
     sentinel_delay: Duration::ZERO,
+    // Real Sentinels wait twice `failover-timeout`. Conclave's rule waits once, so a master may return just between the two.
+    sentinel_retry: Duration::from_secs(30),
     prefers_last_server: false,
     is_outside_replica_quick: true,
 };
@@ -126,12 +129,17 @@ fn in_parallel(jobs: usize, job: impl Fn(usize, &mut Tally) + Sync) -> Tally {
 }
 
 /// All stories of up to `length` events: for two servers of each persistence, and for three of the same.
+/// A set has no habit, or all.
 pub(super) fn exhaustive(length: usize) -> Tally {
     let kinds = PERSISTENCE.map(|(persistence, _)| persistence);
     let triples = kinds.iter().map(|kind| vec![*kind; 3]);
     let pairs = kinds.iter().flat_map(|master| kinds.iter().map(|replica| vec![*master, *replica]));
     let sets: Vec<Vec<Persistence>> = triples.chain(pairs).collect();
-    in_parallel(sets.len(), |number, tally| tally.explore(&Trial::new(&sets[number], PACE), length))
+    in_parallel(2 * sets.len(), |number, tally| {
+        let habits = HABITS.iter().map(|(habit, _)| *habit).filter(|_| number % 2 == 1).collect();
+        let story = Story { servers: sets[number / 2].clone(), habits, events: Vec::new() };
+        tally.explore(&Trial::of(&story, PACE), length);
+    })
 }
 
 /// One story for each of `count` seeds.
@@ -140,18 +148,19 @@ pub(super) fn random(first_seed: usize, count: usize) -> Tally {
         let mut rng = Rng::new((first_seed + number) as u64);
         let length = 5 + rng.position(10);
         let pace = Pace { prefers_last_server: rng.percent(50), ..PACE };
-        let story = draw(&mut rng, length);
+        let mut story = draw(&mut rng, length);
+        story.habits = HABITS.iter().map(|(habit, _)| *habit).filter(|_| rng.percent(30)).collect();
         let trial = Trial::of(&story, pace);
         tally.judge(&if trial.judge().is_ok() { trial } else { shortened(trial, pace) });
     })
 }
 
-/// A story for two or three servers of any persistence.
+/// A story for two or three servers of any persistence, without habits.
 pub(super) fn draw(rng: &mut Rng, length: usize) -> Story {
     let servers: Vec<Persistence> = (0..2 + rng.below(2)).map(|_| rng.pick(&PERSISTENCE).unwrap().0).collect();
     // Without these, most stories would have no write.
     let events = [Event::all(servers.len()), vec![Event::Write; 2]].concat();
-    let mut story = Story { servers, events: Vec::new() };
+    let mut story = Story { servers, habits: Vec::new(), events: Vec::new() };
     while story.events.len() < length {
         story.events.extend(rng.pick(&events).filter(|event| story.allows(*event)));
     }

@@ -76,7 +76,7 @@ impl Sentinels {
         };
         let order = |index: &usize| (Reverse(self.instances[*index].offset), &self.servers[*index].run_id);
         let Some(chosen) = (0..self.instances.len()).filter(is_good).min_by_key(order) else {
-            self.next_attempt = self.now + 2 * self.pace.failover_timeout;
+            self.next_attempt = self.now + self.pace.sentinel_retry;
             return;
         };
         self.servers[chosen].promote();

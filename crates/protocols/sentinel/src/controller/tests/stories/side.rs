@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::server::{Access, DELETION, Model, Snapshot, address};
 use super::super::world::World;
 use super::super::{milliseconds, seconds};
-use super::story::{Disk, Event, Persistence};
+use super::story::{Disk, Event, Habit, Persistence, Story};
 use crate::controller::Mode;
 
 /// The keys that an older disk has.
@@ -15,6 +15,8 @@ const OLD_KEYS: [u64; 3] = [1, 2, 3];
 const LAST_KEY: u64 = 4;
 /// The key of a story's write is this number plus the position of the event.
 const NEW_KEYS: u64 = 100;
+/// The same for the keys of [`Habit::ExpiringKeys`].
+const EXPIRING_KEYS: u64 = 1000;
 const FIRST_HISTORY: &str = "first history";
 
 /// The times of a story.
@@ -22,6 +24,7 @@ const FIRST_HISTORY: &str = "first history";
 pub(super) struct Pace {
     pub(super) down_after: Duration,
     pub(super) failover_timeout: Duration,
+    pub(super) fast_failover: bool,
     /// The time after a write, an expiry or a cut.
     pub(super) after_change: Duration,
     /// The time after the end of a process.
@@ -34,6 +37,8 @@ pub(super) struct Pace {
     pub(super) sync_delay: Duration,
     /// The time that Sentinels take beyond their timeouts, for their next `INFO` or their election.
     pub(super) sentinel_delay: Duration,
+    /// The time to the next attempt of Sentinels that have found no replica.
+    pub(super) sentinel_retry: Duration,
     /// The order of the run IDs, which decides between equal replicas.
     pub(super) prefers_last_server: bool,
     /// The outside replica connects before the coordinator's first poll of a restarted server. A real one takes up to a second.
@@ -96,6 +101,7 @@ pub(super) fn conclave(servers: Vec<Model>, pace: &Pace) -> World {
     let replicas = servers.len() - 2;
     let mut world = World::of(servers);
     world.is_writing = false;
+    world.options.fast_failover = pace.fast_failover;
     world.options.down_after = pace.down_after;
     world.options.failover_timeout = pace.failover_timeout;
     world.options.forget_after = seconds(3600);
@@ -142,7 +148,9 @@ impl Coordinator for World {
 pub(super) struct Side<C> {
     pub(super) coordinator: C,
     pub(super) acknowledged: BTreeSet<u64>,
-    persistence: Vec<Persistence>,
+    /// The number of servers, without the outside replica.
+    size: usize,
+    habits: Vec<Habit>,
     pace: Pace,
     /// The number of events so far.
     position: usize,
@@ -151,24 +159,58 @@ pub(super) struct Side<C> {
 }
 
 impl<C: Coordinator> Side<C> {
-    pub(super) fn new(coordinator: C, persistence: &[Persistence], pace: Pace) -> Side<C> {
-        let acknowledged = OLD_KEYS.into_iter().chain([LAST_KEY]).collect();
-        let persistence = persistence.to_vec();
-        Side { coordinator, acknowledged, persistence, pace, position: 0, deletions: 0, has_expired: false }
+    pub(super) fn new(coordinator: C, story: &Story, pace: Pace) -> Side<C> {
+        Side {
+            coordinator,
+            acknowledged: OLD_KEYS.into_iter().chain([LAST_KEY]).collect(),
+            size: story.servers.len(),
+            habits: story.habits.clone(),
+            pace,
+            position: 0,
+            deletions: 0,
+            has_expired: false,
+        }
     }
 
     /// The servers of the set, without the outside replica.
     pub(super) fn servers(&self) -> &[Model] {
-        &self.coordinator.servers()[..self.persistence.len()]
+        &self.coordinator.servers()[..self.size]
     }
 
-    /// The named master, if it takes writes.
+    /// The named master, if it has that role.
     pub(super) fn master(&self) -> Option<&Model> {
         Some(&self.servers()[self.coordinator.named_master()]).filter(|server| is_writable(server))
     }
 
+    /// The number of the set's servers that are linked to the named master.
+    fn linked(&self) -> usize {
+        let master = Some(address(self.coordinator.named_master()));
+        self.servers().iter().filter(|server| !server.is_dead && server.is_linked && server.upstream == master).count()
+    }
+
+    pub(super) fn takes_writes(&self) -> bool {
+        self.master().is_some() && (self.linked() > 0 || !self.habits.contains(&Habit::MinReplicas))
+    }
+
+    /// Whether all other servers are linked to the master.
+    pub(super) fn is_whole(&self) -> bool {
+        self.master().is_some() && self.linked() + 1 == self.size
+    }
+
+    /// The acknowledged writes that the named master lacks.
+    pub(super) fn lost(&self) -> Vec<u64> {
+        let kept = &self.servers()[self.coordinator.named_master()].data;
+        self.acknowledged.iter().copied().filter(|write| !kept.contains(write)).collect()
+    }
+
     pub(super) fn take(&mut self, event: Event) {
         self.position += 1;
+        if self.habits.contains(&Habit::ExpiringKeys) && self.takes_writes() {
+            let master = self.coordinator.named_master();
+            self.coordinator.servers_mut()[master].write(EXPIRING_KEYS + self.position as u64);
+            self.coordinator.pass(self.pace.after_change);
+        }
+
         match event {
             Event::Write => self.write(NEW_KEYS + self.position as u64),
             Event::Delete => {
@@ -177,10 +219,7 @@ impl<C: Coordinator> Side<C> {
                     self.write(DELETION | self.deletions);
                 }
             }
-            Event::Expire => {
-                self.has_expired = true;
-                self.acknowledged.remove(&LAST_KEY);
-            }
+            Event::Expire => self.has_expired = true,
             Event::Kill(index) => self.end_process(index),
             Event::Stop(index) => {
                 self.coordinator.servers_mut()[index].save();
@@ -189,7 +228,7 @@ impl<C: Coordinator> Side<C> {
             Event::Start(index, disk) => self.start(index, disk),
             Event::Cut(index) => self.coordinator.servers_mut()[index].is_isolated = true,
             Event::Heal => self.coordinator.servers_mut().iter_mut().for_each(|server| server.is_isolated = false),
-            Event::OutsideReplica => self.coordinator.servers_mut()[self.persistence.len()].is_dead = false,
+            Event::OutsideReplica => self.coordinator.servers_mut()[self.size].is_dead = false,
             Event::NewLeader => self.coordinator.change_leader(),
             Event::LoseQuorum => self.coordinator.set_quorum(false),
             Event::RegainQuorum => self.coordinator.set_quorum(true),
@@ -201,19 +240,20 @@ impl<C: Coordinator> Side<C> {
     }
 
     fn write(&mut self, write: u64) {
-        if self.master().is_some() {
+        if self.takes_writes() {
             let master = self.coordinator.named_master();
             self.coordinator.servers_mut()[master].write(write);
             self.acknowledged.insert(write);
         }
     }
 
-    /// Each master deletes the expired key.
+    /// Each master deletes the expired keys.
     fn expire(&mut self) {
-        for server in self.coordinator.servers_mut().iter_mut().filter(|server| self.has_expired && is_writable(server))
-        {
-            if keys(server).contains(&LAST_KEY) {
-                server.append(DELETION | LAST_KEY);
+        let short_lived = EXPIRING_KEYS..EXPIRING_KEYS + self.position as u64;
+        let is_expired = |key: &u64| short_lived.contains(key) || (*key == LAST_KEY && self.has_expired);
+        for server in self.coordinator.servers_mut().iter_mut().filter(|server| is_writable(server)) {
+            for key in keys(server).into_iter().filter(is_expired) {
+                server.write(DELETION | key);
             }
         }
     }
@@ -234,8 +274,12 @@ impl<C: Coordinator> Side<C> {
     fn start(&mut self, index: usize, disk: Disk) {
         let old = self.coordinator.servers()[index].clone();
         let mut server = self.pace.process(index, self.position, None);
-        server.upstream.clone_from(&old.saved_upstream);
         server.saved_upstream = old.saved_upstream;
+        if self.habits.contains(&Habit::StartScripts) {
+            let master = self.coordinator.named_master();
+            server.saved_upstream = (master != index).then(|| address(master));
+        }
+        server.upstream.clone_from(&server.saved_upstream);
         server.has_append_only_file = old.has_append_only_file;
         server.is_isolated = old.is_isolated;
         (server.data, server.snapshot) = match disk {
@@ -246,10 +290,9 @@ impl<C: Coordinator> Side<C> {
             }
             Disk::Empty => (Vec::new(), None),
         };
-        // An append-only file has no replication ID, and its replay counts as writes.
+        // An append-only file has no replication ID.
         let saved = server.snapshot.clone().filter(|_| !server.has_append_only_file);
-        server.is_changed = server.has_append_only_file && !server.data.is_empty();
-        server.has_loaded_nothing = !server.has_append_only_file && keys(&server).is_empty();
+        server.note_load();
         server.uncounted = server.data.len();
         server.backlog_start = None;
         if let Some((history, uncounted)) = saved.and_then(|snapshot| snapshot.history) {

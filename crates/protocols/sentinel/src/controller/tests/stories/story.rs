@@ -1,7 +1,7 @@
 //! A story: the persistence of each server, and a list of events. Knows no coordinator.
 //!
-//! Its text is the persistence of the servers, a colon, and the events: `aof none: stop 0, kill 1, start 1 empty`. Server 0 is the
-//! master at the beginning.
+//! Its text is the persistence of the servers, the habits of the set, a colon, and the events: `aof none ttls: stop 0, kill 1, start 1 empty`.
+//! Server 0 is the master at the beginning.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,6 +18,20 @@ pub(super) enum Persistence {
 
 pub(super) const PERSISTENCE: [(Persistence, &str); 3] =
     [(Persistence::None, "none"), (Persistence::Snapshots, "rdb"), (Persistence::AppendOnly, "aof")];
+
+/// A way in which many sets are used or deployed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Habit {
+    /// Before each event, a client writes a key that expires with the next one.
+    ExpiringKeys,
+    /// `min-replicas-to-write 1`.
+    MinReplicas,
+    /// A start script asks for the master, and gives the server its role.
+    StartScripts,
+}
+
+pub(super) const HABITS: [(Habit, &str); 3] =
+    [(Habit::ExpiringKeys, "ttls"), (Habit::MinReplicas, "min-replicas"), (Habit::StartScripts, "scripts")];
 
 /// The disk with which a server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,6 +108,7 @@ impl fmt::Display for Event {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Story {
     pub(super) servers: Vec<Persistence>,
+    pub(super) habits: Vec<Habit>,
     pub(super) events: Vec<Event>,
 }
 
@@ -157,9 +172,10 @@ const DELETIONS_MAX: usize = 3;
 impl fmt::Display for Story {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = |server: &Persistence| PERSISTENCE.iter().find(|(known, _)| known == server).unwrap().1;
-        let servers: Vec<&str> = self.servers.iter().map(name).collect();
+        let habits = HABITS.iter().filter(|(habit, _)| self.habits.contains(habit)).map(|(_, name)| *name);
+        let head: Vec<&str> = self.servers.iter().map(name).chain(habits).collect();
         let events: Vec<String> = self.events.iter().map(Event::to_string).collect();
-        write!(formatter, "{}: {}", servers.join(" "), events.join(", "))
+        write!(formatter, "{}: {}", head.join(" "), events.join(", "))
     }
 }
 
@@ -167,14 +183,19 @@ impl FromStr for Story {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Story, String> {
-        let (servers, events) = text.split_once(':').ok_or("a story needs a colon behind its servers")?;
-        let persistence = |word: &str| {
-            let known = PERSISTENCE.iter().find(|(_, name)| *name == word);
-            known.map(|(persistence, _)| *persistence).ok_or(format!("{word:?} is not none, rdb or aof"))
-        };
-        let servers: Vec<Persistence> = servers.split_whitespace().map(persistence).collect::<Result<_, _>>()?;
-        let all = Event::all(servers.len());
-        let mut story = Story { servers, events: Vec::new() };
+        let (head, events) = text.split_once(':').ok_or("a story needs a colon behind its servers")?;
+        let mut story = Story { servers: Vec::new(), habits: Vec::new(), events: Vec::new() };
+        for word in head.split_whitespace() {
+            if let Some((persistence, _)) = PERSISTENCE.iter().find(|(_, name)| *name == word) {
+                story.servers.push(*persistence);
+            } else if let Some((habit, _)) = HABITS.iter().find(|(_, name)| *name == word) {
+                story.habits.push(*habit);
+            } else {
+                return Err(format!("{word:?} is no persistence and no habit"));
+            }
+        }
+
+        let all = Event::all(story.servers.len());
         for text in events.split(',').map(str::trim) {
             let event = all.iter().find(|event| event.to_string() == text && story.allows(**event));
             story.events.push(*event.ok_or(format!("{text:?} is no event, or cannot happen after {story}"))?);

@@ -1,5 +1,6 @@
 //! A trial: one story under Conclave and under the model of Sentinel, and the rules that judge it.
 
+use std::cmp::Ordering;
 use std::fmt::Write as _;
 use std::mem::take;
 
@@ -7,29 +8,27 @@ use super::super::server::{Model, address};
 use super::super::world::World;
 use super::sentinels::Sentinels;
 use super::side::{Coordinator as _, Pace, Side, conclave, is_writable};
-use super::story::{Event, Persistence, Story};
+use super::story::{Event, Story};
 
 /// A broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Finding {
-    /// Conclave ends without a write that Sentinel keeps, and `status` names no server that has it.
-    LostWrite,
+    /// Conclave loses more acknowledged writes than Sentinel.
+    KeepsLess,
     TwoMasters,
-    /// Conclave has no master, although Sentinel has one with all its writes.
-    StaysDown,
+    /// Conclave's set takes no write, or lacks a replica, for good. Sentinel's set has healed.
+    NeedsPerson,
 }
 
 /// The end of a story that breaks no rule, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Outcome {
-    /// The master has a write that Sentinel has lost.
     KeptMore,
     KeptTheSame,
-    /// A server keeps data of its own, and waits for an operator.
-    Held,
-    /// The story's own faults have destroyed each copy of a write, while a quick failover had swapped the roles. Under Sentinel the
-    /// same faults hit a replica.
+    /// Both sides have lost writes. The story's own faults have destroyed each copy of those that Conclave has lost beyond Sentinel's.
     Destroyed,
+    /// Sentinel had promoted a replica while Conclave still waited. Then the master returned with a worse disk, and nothing showed that.
+    WaitedInVain,
 }
 
 #[derive(Clone)]
@@ -38,28 +37,30 @@ pub(super) struct Trial {
     pub(super) conclave: Side<World>,
     sentinel: Side<Sentinels>,
     pace: Pace,
-    /// Sentinel had lost a write of Conclave's master when the model began anew.
+    /// Sentinel had lost more than Conclave when the model began anew.
     has_kept_more: bool,
     /// The writes that a full copy has erased from one of Conclave's servers, while it had a quorum.
     erased: Vec<u64>,
+    /// The last master that both sides have named.
+    common_master: usize,
+    /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
+    lost_in_wait: Vec<u64>,
 }
 
 impl Trial {
-    pub(super) fn new(persistence: &[Persistence], pace: Pace) -> Trial {
-        let world = conclave(pace.servers(persistence), &pace);
-        let sentinels = Sentinels::new(pace.servers(persistence), 0, pace, world.now);
-        Trial {
-            story: Story { servers: persistence.to_vec(), events: Vec::new() },
-            conclave: Side::new(world, persistence, pace),
-            sentinel: Side::new(sentinels, persistence, pace),
+    pub(super) fn of(story: &Story, pace: Pace) -> Trial {
+        let world = conclave(pace.servers(&story.servers), &pace);
+        let sentinels = Sentinels::new(pace.servers(&story.servers), 0, pace, world.now);
+        let mut trial = Trial {
+            story: Story { events: Vec::new(), ..story.clone() },
+            conclave: Side::new(world, story, pace),
+            sentinel: Side::new(sentinels, story, pace),
             pace,
             has_kept_more: false,
             erased: Vec::new(),
-        }
-    }
-
-    pub(super) fn of(story: &Story, pace: Pace) -> Trial {
-        let mut trial = Trial::new(&story.servers, pace);
+            common_master: 0,
+            lost_in_wait: Vec::new(),
+        };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
     }
@@ -70,8 +71,19 @@ impl Trial {
         // Without a quorum, no coordinator can keep a replica from copying its restarted master.
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
         self.erased.extend(erased.filter(|_| self.story.has_quorum()));
+
+        let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
+        let [own, other] = masters(self);
+        if own == self.common_master && own != other && matches!(event, Event::Start(index, _) if index == own) {
+            self.lost_in_wait = self.conclave.lost();
+        }
+
         self.sentinel.take(event);
         self.align_roles();
+        let [own, other] = masters(self);
+        if own == other {
+            self.common_master = own;
+        }
     }
 
     /// Once a failover has ended without a loss, the two sides may have different masters. The same fault would then hit a master on one
@@ -81,32 +93,15 @@ impl Trial {
         let own_master = self.sentinel.coordinator.named_master();
         let follows = |server: &Model| !server.is_dead && server.upstream == Some(address(world.master()));
         let has_ended =
-            if own_master == world.master() { self.is_whole() } else { follows(&world.servers[own_master]) };
-        let Some(master) = self.conclave.master().filter(|_| has_ended) else { return };
-        if self.expected().all(|write| master.data.contains(&write)) {
-            self.has_kept_more |= self.keeps_more(master);
+            if own_master == world.master() { self.conclave.is_whole() } else { follows(&world.servers[own_master]) };
+        let lost = self.conclave.lost().len();
+        let lost_by_sentinel = self.sentinel.lost().len();
+        if has_ended && self.conclave.master().is_some() && lost <= lost_by_sentinel {
+            self.has_kept_more |= lost < lost_by_sentinel;
             self.sentinel.coordinator = Sentinels::new(world.servers.clone(), world.master(), self.pace, world.now);
             self.sentinel.coordinator.set_quorum(self.story.has_quorum());
             self.sentinel.acknowledged.clone_from(&self.conclave.acknowledged);
         }
-    }
-
-    /// Whether all of Conclave's replicas are linked to its master.
-    fn is_whole(&self) -> bool {
-        let master = Some(address(self.conclave.coordinator.master()));
-        let is_linked = |server: &&Model| !server.is_dead && server.is_linked && server.upstream == master;
-        self.conclave.servers().iter().filter(is_linked).count() + 1 == self.story.servers.len()
-    }
-
-    /// The writes that both sides have acknowledged, and that Sentinel's master has.
-    fn expected(&self) -> impl Iterator<Item = u64> {
-        let kept = &self.sentinel.servers()[self.sentinel.coordinator.named_master()].data;
-        self.conclave.acknowledged.intersection(&self.sentinel.acknowledged).copied().filter(|one| kept.contains(one))
-    }
-
-    fn keeps_more(&self, master: &Model) -> bool {
-        let kept = &self.sentinel.servers()[self.sentinel.coordinator.named_master()].data;
-        self.sentinel.acknowledged.iter().any(|write| master.data.contains(write) && !kept.contains(write))
     }
 
     /// Judges two endings. In one, all faults end at once. In the other, the dead servers first stay away for long.
@@ -130,7 +125,7 @@ impl Trial {
         trial.compare().map_err(|finding| (finding, Box::new(trial)))
     }
 
-    /// Conclave may wait for `failover-timeout` before it promotes an empty server.
+    /// Conclave may wait for `failover-timeout` before it promotes an empty or outdated server.
     fn check_roles(mut self) -> Result<Trial, (Finding, Box<Trial>)> {
         let deadline = self.conclave.coordinator.now + self.pace.failover_timeout;
         while let Some(finding) = self.wrong_roles() {
@@ -143,32 +138,35 @@ impl Trial {
     }
 
     fn wrong_roles(&self) -> Option<Finding> {
-        let has_all = |master: &Model| self.sentinel.acknowledged.iter().all(|write| master.data.contains(write));
-        if self.conclave.servers().iter().filter(|server| is_writable(server)).count() > 1 {
+        let Trial { conclave, sentinel, .. } = self;
+        let masters = conclave.servers().iter().filter(|server| is_writable(server)).count();
+        if masters > 1 && conclave.master().is_some() {
             return Some(Finding::TwoMasters);
         }
-        (self.conclave.master().is_none() && self.sentinel.master().is_some_and(has_all)).then_some(Finding::StaysDown)
+        let is_down = sentinel.takes_writes() && !conclave.takes_writes();
+        let lacks_replica = sentinel.is_whole() && !conclave.is_whole();
+        (is_down || lacks_replica).then_some(Finding::NeedsPerson)
     }
 
     fn compare(&self) -> Result<Outcome, Finding> {
-        let master = self.conclave.master().ok_or(Finding::StaysDown)?;
-        let held = self.conclave.coordinator.held();
-        let servers = self.conclave.servers();
-        let mut outcome = match () {
-            () if !held.is_empty() => Outcome::Held,
-            () if self.has_kept_more || self.keeps_more(master) => Outcome::KeptMore,
-            () => Outcome::KeptTheSame,
-        };
-        for write in self.expected().filter(|write| !master.data.contains(write)) {
-            if held.iter().any(|index| servers[*index].data.contains(&write)) {
-                continue;
-            }
-            if self.erased.contains(&write) || servers.iter().any(|server| server.data.contains(&write)) {
-                return Err(Finding::LostWrite);
-            }
-            outcome = Outcome::Destroyed;
+        if !self.conclave.is_whole() {
+            return Err(Finding::NeedsPerson);
         }
-        Ok(outcome)
+
+        let lost = self.conclave.lost();
+        let lost_by_sentinel = self.sentinel.lost();
+        let erased = lost.iter().filter(|write| self.erased.contains(write)).count();
+        let unexcused = lost.iter().filter(|write| !self.lost_in_wait.contains(write)).count();
+        match lost.len().cmp(&lost_by_sentinel.len()) {
+            Ordering::Less => Ok(Outcome::KeptMore),
+            Ordering::Equal if self.has_kept_more => Ok(Outcome::KeptMore),
+            Ordering::Equal => Ok(Outcome::KeptTheSame),
+            Ordering::Greater if !lost_by_sentinel.is_empty() && erased <= lost_by_sentinel.len() => {
+                Ok(Outcome::Destroyed)
+            }
+            Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
+            Ordering::Greater => Err(Finding::KeepsLess),
+        }
     }
 
     /// The causes of Conclave's decisions.

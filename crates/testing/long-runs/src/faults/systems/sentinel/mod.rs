@@ -13,7 +13,6 @@ use test_kit::Wait;
 
 use self::clients::Clients;
 use super::store::REQUEST_TIMEOUT;
-use crate::command_line::say;
 use crate::faults::lab::Lab;
 use crate::faults::network::{Host, MEMBERS};
 use crate::faults::system::{Coordinators, Engines, Losses, Side, System, Workload};
@@ -119,11 +118,6 @@ impl Workload for Set {
     fn settled(&mut self) -> anyhow::Result<Vec<Host>> {
         self.clients.leave_replicas();
         let master = self.master()?;
-        // An operator keeps the master if a server is held. The audit then counts the held writes as lost.
-        let keep = ["SENTINEL", "KEEP", NAME, &master.ip(), &SERVER_PORT.to_string()];
-        if sentinel(MEMBERS[0])?.ok(&keep).is_ok() {
-            say("a Redis server was held, and needed SENTINEL KEEP")?;
-        }
         for host in MEMBERS {
             let set = sentinel(host)?.ok(&["SENTINEL", "MASTER", NAME])?;
             if set.field("down-after-milliseconds") != Some(DOWN_AFTER_MILLISECONDS) {

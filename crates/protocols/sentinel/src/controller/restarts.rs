@@ -1,0 +1,97 @@
+//! The rule for a master that stops: how long it may stay away, and whether it keeps its role when it returns. Changes nothing.
+//!
+//! 1. A stopped master has `down-after-milliseconds` to return, as under Sentinel. With `fast_failover`, a replica in step ends that wait.
+//! 2. A server that is known to be empty or outdated does not replace it for `failover-timeout`.
+//! 3. If it returns with provably less than a replica, it is replaced at once.
+//! 4. All other servers copy the master.
+
+use std::time::Duration;
+
+use super::candidates::{Candidate, History};
+use super::{Controller, Info, Loaded, Reason, Server};
+
+impl Controller {
+    /// The reason for which this candidate does not replace the master yet.
+    pub(super) fn cause_of_wait(&self, reason: Reason, candidate: &Candidate<'_>) -> Option<String> {
+        if reason == Reason::Restarted {
+            let is_loading = self.restarted_master().is_some_and(|master| master.is_loading);
+            return is_loading.then(|| "the master loads its data".to_owned());
+        }
+        if self.successor() == Some(candidate.address) {
+            return None;
+        }
+
+        // After a power cut, the master may only be the last server that starts. So the waits also count from the candidate's start.
+        let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
+        let age = started.map_or(Duration::MAX, |observed| self.now().saturating_sub(observed.process_since));
+
+        if let Some(defect) = candidate.outdated {
+            let waited = self.now().saturating_sub(self.health().fault()?.began).min(age);
+            let is_loading = |replica: &Server| self.info(replica).is_some_and(|info| info.is_loading);
+            if waited < self.options().failover_timeout || self.topology().replicas.iter().any(is_loading) {
+                return Some(format!("{} {defect}, so the master has failover-timeout to return", candidate.address));
+            }
+        }
+
+        let is_cut_short = self.options().fast_failover && self.gap(candidate).is_none();
+        let has_time_left = reason == Reason::Refused && !self.is_master_overdue() && !is_cut_short;
+        let is_new = matches!(reason, Reason::Refused | Reason::Silent) && age < self.options().down_after;
+        (has_time_left || is_new).then(|| "the master has down-after-milliseconds to return".to_owned())
+    }
+
+    /// The last answer from the master's address, unless it comes from a server of another set.
+    pub(super) fn restarted_master(&self) -> Option<&Info> {
+        let sample = self.observed(&self.topology().master.address)?.sample.as_ref()?;
+        (!sample.is_foreign).then_some(&sample.info)
+    }
+
+    /// Whether this candidate replaces the new process at the master's address.
+    pub(super) fn beats_restarted_master(&self, candidate: &Candidate<'_>) -> bool {
+        let Some(master) = self.restarted_master() else { return true };
+        master.is_loading || self.successor() == Some(candidate.address) || has_less(master, candidate)
+    }
+}
+
+/// Whether a restarted master has provably less data than the candidate.
+fn has_less(master: &Info, candidate: &Candidate<'_>) -> bool {
+    let replica = candidate.info;
+    if let Some(offset) = master.offset_in(&replica.replication_id) {
+        return offset < replica.reached_offset();
+    }
+
+    match master.loaded {
+        // Offsets go on across failovers, so a file of an earlier history ends below the present one.
+        Loaded::Snapshot => {
+            let (id, end) = if master.is_master() {
+                (&master.previous_replication_id, master.previous_offset)
+            } else {
+                (&master.replication_id, master.offset)
+            };
+            let is_current = candidate.history == History::Current;
+            let reached = if is_current { Some(replica.reached_offset()) } else { replica.offset_in(id) };
+            reached.is_some_and(|reached| end < reached)
+        }
+        Loaded::Nothing => replica.has_keys(),
+        // It holds no offset, and keys may have been deleted.
+        Loaded::AppendOnlyFile => false,
+        // Clients write to an empty master at once, so a few keys mean nothing.
+        Loaded::Unknown => master.keys.saturating_mul(2) < replica.keys,
+    }
+}
+
+/// The data that a copy of the master has erased from a server, as far as offsets tell. `before` is its last answer without a link.
+pub(super) fn erased(before: &Info, master: &Info) -> Option<String> {
+    if before.replication_id == master.replication_id {
+        return None;
+    }
+    let Some(reached) = before.offset_in(&master.previous_replication_id) else {
+        return before
+            .has_keys()
+            .then(|| format!("it had {} keys, and no offset tells which the master lacks", before.keys));
+    };
+
+    let shared = reached.min(master.previous_offset);
+    let own_bytes = before.offset.saturating_sub(shared);
+    (own_bytes > 0)
+        .then(|| format!("it had {own_bytes} bytes of writes that the master lacks, from offset {shared} on"))
+}
