@@ -33,7 +33,7 @@ fn set_cut(replica: &Server, is_cut: bool) {
 
 /// Ends the wait for a master that has stopped.
 fn replace_master(set: &ReplicaSet, sentinel: &str, old: usize) {
-    wait_for_field(sentinel, "flags", "s_down,o_down,master");
+    wait_for_field(sentinel, "flags", "s_down,o_down,master,disconnected");
     tell(sentinel, "FAILOVER", &[]);
     set.wait_for_other_master(sentinel, old).unwrap();
 }
