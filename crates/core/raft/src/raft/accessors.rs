@@ -63,6 +63,12 @@ impl<P: Payload> Raft<P> {
         self.accepts().is_ok()
     }
 
+    /// Whether this leader has begun a leadership transfer.
+    #[must_use]
+    pub fn is_transferring(&self) -> bool {
+        matches!(&self.role_state, RoleState::Leader(leader) if leader.transfer.is_some())
+    }
+
     /// The membership in force: the newest in the log, committed or not.
     #[must_use]
     pub fn membership(&self) -> &Membership {

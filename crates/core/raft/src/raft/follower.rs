@@ -2,6 +2,7 @@
 
 use crate::interface::effects::TimerReset;
 use crate::interface::events::{Cause, RaftEvent};
+use crate::interface::refusal::RaftRefusal;
 use crate::raft::Raft;
 use crate::types::basic::{Index, LogId, Payload};
 use crate::types::entries::Entries;
@@ -104,7 +105,8 @@ impl<P: Payload> Raft<P> {
         }
     }
 
-    /// Schedules a campaign after a short delay if `peer` is the leader. A leader pauses replication to `peer`.
+    /// Schedules a campaign after a short delay if `peer` is the leader. A leader pauses replication to `peer`,
+    /// and gives up a transfer to it.
     pub(super) fn connection_lost(&mut self, peer: NodeId) {
         match &mut self.role_state {
             RoleState::Follower(follower) if follower.leader == Some(peer) => {
@@ -120,6 +122,9 @@ impl<P: Payload> Raft<P> {
             RoleState::Leader(leader) => {
                 if let Some(peer) = leader.peers.get_mut(&peer) {
                     peer.interrupt();
+                }
+                if leader.transfer.as_ref().is_some_and(|transfer| transfer.to == peer) {
+                    self.abort_transfer(RaftRefusal::NoSuccessor(Some(peer)));
                 }
             }
             RoleState::Follower(_) | RoleState::PreCandidate(_) | RoleState::Candidate(_) => {}

@@ -2,7 +2,7 @@
 //!
 //! The leader lets its driver finish the work that it has begun, and then stops accepting proposals. It sends
 //! TimeoutNow when its whole log is committed and the successor has it, so no proposal is left with an open outcome.
-//! If the successor has not taken over after a full election timeout, the leader resumes.
+//! If the successor disconnects, or has not taken over after a full election timeout, the leader resumes.
 //!
 //! The leader may first learn of the later term from a third member. It then steps down without knowing the outcome,
 //! and keeps the transfer as an *offer*. The next leader's first message resolves the offer, or it times out.
@@ -63,7 +63,7 @@ impl<P: Payload> Raft<P> {
             return false;
         };
         self.storage.log().membership().voters.contains(&id)
-            && leader.peers.get(&id).is_some_and(Progress::is_in_contact)
+            && leader.peers.get(&id).is_some_and(Progress::is_reachable)
     }
 
     /// The best reachable voter, with those marked unfit last. The further criteria are, in order: recent contact,

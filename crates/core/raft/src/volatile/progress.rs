@@ -36,6 +36,8 @@ pub(crate) struct Progress {
     pub(crate) commit_sent: Index,
     /// The number of quorum checks since the peer's last response, at most 2.
     silent_rounds: u8,
+    /// Whether the connection broke after the peer's last response.
+    is_disconnected: bool,
     /// The leader's last index when this round began. A healthy peer reaches it within the round.
     goal: Index,
     /// The `goal` of the previous round. A peer below it is not caught up.
@@ -88,6 +90,7 @@ impl Progress {
             round: 0,
             commit_sent: Index::ZERO,
             silent_rounds: 1,
+            is_disconnected: false,
             goal: last,
             goal_before: last,
             healthy_rounds: 0,
@@ -103,6 +106,7 @@ impl Progress {
     /// Records a response from the peer.
     pub(crate) fn heard(&mut self) {
         self.silent_rounds = 0;
+        self.is_disconnected = false;
     }
 
     /// Whether the peer responded in this round.
@@ -113,6 +117,11 @@ impl Progress {
     /// Whether the peer responded in this round or the previous one.
     pub(crate) fn is_in_contact(&self) -> bool {
         self.silent_rounds <= 1
+    }
+
+    /// Whether the peer is in contact, and no broken connection suggests that it has stopped since.
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.is_in_contact() && !self.is_disconnected
     }
 
     /// Whether the peer is in contact, and has all entries from before the previous round.
@@ -183,6 +192,7 @@ impl Progress {
 
     /// Treats all appends in flight as lost, and pauses until the peer responds or reconnects.
     pub(crate) fn interrupt(&mut self) {
+        self.is_disconnected = true;
         // A probe keeps its guess. `matched` may still be zero, and the whole log would be sent again from there.
         let next = if let ProgressState::Probe { next, .. } = self.flow { next } else { self.matched.next() };
         self.flow = ProgressState::Probe { next, waiting: true, again: true };
