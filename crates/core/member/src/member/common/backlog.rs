@@ -53,11 +53,14 @@ struct Queue {
     requests: FairQueue<Source, Request>,
     /// The virtual time at which the protocol's last request ended.
     served: u64,
+    /// Whether only urgent requests are served: see [`Backlog::finish_begun`].
+    is_finishing: bool,
 }
 
 impl Queue {
     fn is_ready(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> bool {
-        !self.requests.is_empty() && is_open(self.protocol, self.requests.is_urgent())
+        let is_urgent = self.requests.is_urgent();
+        !self.requests.is_empty() && (is_urgent || !self.is_finishing) && is_open(self.protocol, is_urgent)
     }
 }
 
@@ -136,6 +139,15 @@ impl Backlog {
         self.begun > 0
     }
 
+    /// A leadership transfer waits for the requests with a decided step, and new ones could follow them for ever. So while
+    /// `is_transferring`, such requests are urgent, and their protocols begin no other ordinary request. Other protocols go on.
+    pub(in crate::member) fn finish_begun(&mut self, is_transferring: bool) {
+        for queue in &mut self.queues {
+            queue.is_finishing =
+                is_transferring && (queue.requests.make_urgent(Request::is_begun) || queue.is_finishing);
+        }
+    }
+
     /// Declines all requests at the end of the leadership.
     pub(in crate::member) fn decline_all(self) -> impl Iterator<Item = Response> {
         let requests = self.queues.into_iter().flat_map(|queue| queue.requests.into_items());
@@ -152,7 +164,7 @@ impl Backlog {
 
     fn queue(&mut self, protocol: ProtocolId) -> &mut Queue {
         let position = self.queues.iter().position(|queue| queue.protocol == protocol).unwrap_or_else(|| {
-            self.queues.push(Queue { protocol, requests: FairQueue::default(), served: 0 });
+            self.queues.push(Queue { protocol, requests: FairQueue::default(), served: 0, is_finishing: false });
             self.queues.len() - 1
         });
         &mut self.queues[position]

@@ -105,6 +105,19 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.now = self.now.saturating_add(cost / (self.slots.len() as u64 + 1));
     }
 
+    /// Lets each flow whose first item `is_due` go before the others, for that item. Returns whether there is such a flow.
+    pub(super) fn make_urgent(&mut self, is_due: impl Fn(&T) -> bool) -> bool {
+        let mut has_due = false;
+        for flow in self.flows.iter_mut().filter(|flow| flow.items.front().is_some_and(&is_due)) {
+            flow.rank.0 = URGENT;
+            has_due = true;
+        }
+        if has_due {
+            self.order = self.order.drain().map(|Reverse((_, slot))| Reverse((self.flows[slot].rank, slot))).collect();
+        }
+        has_due
+    }
+
     /// Takes out the items for which `is_gone` holds, flow by flow.
     pub(super) fn extract(&mut self, is_gone: impl Fn(&T) -> bool) -> Vec<T> {
         let has_gone = |slot: &usize| self.flows[*slot].items.iter().any(&is_gone);

@@ -433,6 +433,11 @@ impl LeaderState {
             || self.background.requests().any(Request::is_begun)
     }
 
+    /// See [`Backlog::finish_begun`].
+    pub(super) fn finish_begun(&mut self, is_transferring: bool) {
+        self.decider.backlog.finish_begun(is_transferring);
+    }
+
     /// Whether another turn could make progress at once.
     pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: u64) -> bool {
         let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);

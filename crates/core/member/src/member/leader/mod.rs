@@ -249,6 +249,7 @@ impl Leader {
         self.take_report(environment, consensus, connections);
         let leading = self.active.as_mut().expect("only an active leader has a turn to finish");
         let declined = leading.take_declined();
+        leading.finish_begun(consensus.raft().is_transferring());
         let more =
             leading.has_work(&environment.protocols, &environment.options.limits, now, environment.clock.awake());
         self.gathers_until = leading.gathers_until(&environment.options.limits, now);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft::{Lane, NodeId};
 
 use super::{Answer, Ask, Ensemble, Event, Limits, RequestTag, SHELF, STREAM};
-use crate::{MembershipChange, Timing};
+use crate::{MembershipChange, StreamId, Timing};
 
 const TICK: Duration = Duration::from_millis(10);
 
@@ -142,6 +142,30 @@ fn a_leader_finishes_a_request_of_several_steps_before_it_hands_over() {
     ensemble.pass(Timing::default().election_min);
     assert_ne!(ensemble.leader(), leader);
     assert_eq!(ensemble.answers.remove(&1), Some(Ok(Answer::Decided(Bytes::from_static(b"done")))));
+}
+
+#[test]
+fn overlapping_requests_of_several_steps_delay_a_hand_over_only_by_those_that_have_begun() {
+    let mut ensemble = Ensemble::new(3, Limits { step_rows: 256, ..Limits::default() });
+    let leader = ensemble.leader();
+    let now = ensemble.now;
+    let member = &mut ensemble.seats.get_mut(&leader).expect("the member exists").member;
+    // Three streams with requests of different lengths, so that one is always under way.
+    for tag in 0..30 {
+        let request = Ask::Spread([700, 1100, 1300][tag % 3]).encode();
+        let stream = StreamId(1 + tag as u64 % 3);
+        member.step(now, Event::Submit { tag: RequestTag(tag as u64), protocol: SHELF, client: 0, stream, request });
+    }
+    ensemble.take_turns();
+
+    ensemble.seats.get_mut(&leader).expect("the member exists").member.step(now, Event::Resign);
+    while ensemble.seat(leader).member.leader.is_active() {
+        ensemble.take_turns();
+        assert!(ensemble.answers.len() <= 3, "the leader has begun further requests");
+    }
+
+    ensemble.pass(Timing::default().election_min);
+    assert_eq!(ensemble.answers.values().filter(|answer| answer.is_ok()).count(), 30);
 }
 
 #[test]
