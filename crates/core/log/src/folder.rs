@@ -65,6 +65,15 @@ impl Folder {
         Ok(Folder { path: path.to_owned(), folder, _lock: Some(lock), is_writable: true })
     }
 
+    /// Whether another program has removed the folder. Its path may name a new one by now.
+    #[must_use]
+    pub fn is_removed(&self) -> bool {
+        match (rustix::fs::fstat(&self.folder), rustix::fs::stat(&self.path)) {
+            (Ok(open), Ok(named)) => (open.st_dev, open.st_ino) != (named.st_dev, named.st_ino),
+            (_, named) => named.is_err_and(|error| error == rustix::io::Errno::NOENT),
+        }
+    }
+
     /// Opens an existing folder read-only and without the lock, so its member may be running. Every write fails.
     pub fn inspect(path: &Path) -> Result<Folder, FolderError> {
         Ok(Folder { path: path.to_owned(), folder: open_folder(path)?, _lock: None, is_writable: false })

@@ -91,7 +91,10 @@ pub enum IdentityError {
         expected: Identity,
     },
     /// There is no identity, but there are files.
-    #[error("data folder without `{FILE}` file, but with {file}: it is not a member's folder, or damaged")]
+    #[error(
+        "data folder without `{FILE}` file, but with {file}: it is not a member's folder, or damaged. If it is this member's, \
+         restore the file from a copy, or replace the member. For a single member, `conclave member recover-majority` keeps all writes"
+    )]
     Unclaimed {
         /// The first of the files, by name.
         file: String,

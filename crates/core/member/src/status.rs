@@ -295,7 +295,7 @@ pub struct ScrubStatus {
     pub found: u64,
     /// Damaged segments that have since been removed from the log.
     pub healed: u64,
-    /// Segments that are damaged at present, with file and offset.
+    /// The damaged or missing files that no snapshot has replaced yet, with file and offset.
     pub damaged: Vec<String>,
 }
 

@@ -45,7 +45,11 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             report.diverged,
         ),
         own(
-            Problem::warning("damaged_log", "members with damaged log files", "Replace the disk."),
+            Problem::warning(
+                "damaged_log",
+                "members with damaged or missing files",
+                "Do not restart the member while it repairs them. If this stays, save a backup and replace the member. Test its disk.",
+            ),
             !report.scrub.damaged.is_empty(),
         ),
         own(

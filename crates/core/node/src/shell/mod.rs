@@ -28,9 +28,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::info;
@@ -74,6 +74,12 @@ use member::{Event, Member, Published};
 
 /// How long a stopping leader waits for another to take over.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The time after which it tries again, in case its successor has failed.
+const RESIGN_EVERY: Duration = Duration::from_millis(100);
+
+/// How long a stopping member tries to replace its missing files.
+const REPLACE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a stopping member waits for each of its threads.
 const THREAD_END_TIMEOUT: Duration = Duration::from_secs(5);
@@ -131,8 +137,10 @@ pub struct Running {
     tasks: JoinSet<()>,
     transport: Arc<Transport>,
     store: Store,
-    /// Dropping this sender ends the scrub's thread.
+    /// A message lets the scrub check the files once more. Dropping this sender ends its thread at once.
     scrubs: mpsc::Sender<()>,
+    /// Resolves when that thread has ended.
+    scrub_ended: oneshot::Receiver<()>,
     event_loop: StopOnDrop,
 }
 
@@ -242,7 +250,11 @@ pub async fn start_with(
         max_wait,
     };
     let diary_thread = move || diary_store.run_writer(&diary_commands);
-    let scrub_thread = move || scrubber.run();
+    let (scrubbing, scrub_ended) = oneshot::channel();
+    let scrub_thread = move || {
+        let _until_the_end = scrubbing;
+        scrubber.run();
+    };
     usage::start(&options.data, &shared).map_err(StartError::Thread)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
     let event_loop = StopOnDrop(shared.clone());
@@ -250,7 +262,18 @@ pub async fn start_with(
         threads.push(spawn("core", move || core.run())?);
     }
     info!("member {} of ensemble {} started", own.name, options.ensemble);
-    Ok(Running { handle, shared, fatal: watch_fatal, threads, tasks, transport, store: kept, scrubs, event_loop })
+    Ok(Running {
+        handle,
+        shared,
+        fatal: watch_fatal,
+        threads,
+        tasks,
+        transport,
+        store: kept,
+        scrubs,
+        scrub_ended,
+        event_loop,
+    })
 }
 
 /// Starts the thread that reads the log for the member. A continuous backup reads it on its own thread.
@@ -300,16 +323,24 @@ impl Running {
             let successor = now.members.iter().any(|member| member.id != now.id && member.voter && member.connected);
             now.role == MemberRole::Leader && successor
         };
-        if could_hand_over(&status.borrow_and_update().clone()) {
+        // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
+        let began = Instant::now();
+        while could_hand_over(&status.borrow_and_update().clone()) && began.elapsed() < HAND_OVER_TIMEOUT {
             self.shared.inbox.post(Event::Resign);
-            // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
-            let _ = timeout(HAND_OVER_TIMEOUT, status.wait_for(|status| !could_hand_over(status))).await;
+            let ended = timeout(RESIGN_EVERY, status.wait_for(|status| !could_hand_over(status))).await;
+            if ended.is_ok() {
+                return;
+            }
         }
     }
 
-    /// Stops the member: transfers its leadership, fails the waiting requests, and joins its threads.
+    /// Stops the member: transfers its leadership, replaces missing files, fails the waiting requests, and joins its threads.
     pub async fn stop(mut self) {
         self.hand_over().await;
+        if self.scrubs.send(()).is_ok() {
+            let _ = timeout(REPLACE_TIMEOUT, &mut self.scrub_ended).await;
+        }
+
         drop(self.event_loop);
         drop(self.scrubs);
         self.threads.extend(self.store.close());

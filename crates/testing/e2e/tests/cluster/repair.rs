@@ -192,9 +192,28 @@ fn a_running_member_replaces_its_deleted_log_file_and_its_deleted_snapshot() {
     admin::ask_until(&member.admin, "the finding", |status| status["scrub"]["found"].as_u64() > Some(1)).unwrap();
     wait_until("a new snapshot", || !snapshots().is_empty());
 
+    // The folder goes at once, so the member cannot write into it meanwhile.
+    fs::rename(member.data.join("snapshots"), member.data.with_extension("removed")).unwrap();
+    wait_until("a new folder with a snapshot", || member.data.join("snapshots").exists() && !snapshots().is_empty());
+
     ensemble.kill("m1").unwrap();
     ensemble.restart("m1").unwrap();
     assert!(has(&member, "early") && has(&member, "late"));
+}
+
+#[test]
+fn a_member_that_stops_replaces_the_files_and_the_folder_that_were_just_deleted() {
+    let mut ensemble = Ensemble::start_with(1, &SMALL_SEGMENTS).unwrap();
+    let member = ensemble.member("m1").clone();
+    put(&member, "early");
+    fs::remove_file(places(&member, "early", ".segment").remove(0).0).unwrap();
+    fs::remove_file(member.data.join("log/identity")).unwrap();
+    fs::remove_dir_all(member.data.join("snapshots")).unwrap();
+
+    send(member.pid, Signal::TERM).unwrap();
+    ensemble.forget("m1").unwrap();
+    ensemble.restart("m1").unwrap();
+    assert!(has(&member, "early"));
 }
 
 /// Starts m2 from an old copy, so that m2 and m3 forget two keys. m1 has them, and is stopped.

@@ -188,7 +188,9 @@ impl Member {
             members: members(environment, connections, &cluster.state, &storage.space, &raft_status),
             changes: environment.diary.changes(),
             transfers: storage.transfers.status(),
-            scrub: storage.scrub.status(consensus.raft().positions().base.index),
+            scrub: storage
+                .scrub
+                .status(consensus.raft().positions().base.index, storage.snapshots.newest_index().is_some()),
             backup: storage.backup.status().cloned(),
             log_memory_bytes: consensus.raft().held_weight() as u64,
             disk: storage.disks.usage(),

@@ -20,13 +20,18 @@ pub(in crate::member) struct ScrubState {
     damaged: BTreeMap<String, String>,
     /// The newest entry whose read failed, and the error.
     unreadable: Option<(Index, String)>,
+    /// The description of the last damaged snapshot.
+    snapshot: Option<String>,
 }
 
 impl ScrubState {
-    /// The scrub's status. Unreadable entries up to `base` are omitted, because they are compacted.
-    pub(in crate::member) fn status(&self, base: Index) -> ScrubStatus {
+    /// The scrub's status. Unreadable entries up to `base` are omitted, because they are compacted. A damaged snapshot counts until
+    /// the member has an intact one again.
+    pub(in crate::member) fn status(&self, base: Index, has_snapshot: bool) -> ScrubStatus {
         let unreadable = self.unreadable.iter().filter(|(index, _)| *index > base).map(|(_, description)| description);
-        ScrubStatus { damaged: self.damaged.values().chain(unreadable).cloned().collect(), ..self.totals.clone() }
+        let snapshot = self.snapshot.iter().filter(|_| !has_snapshot);
+        let damaged = self.damaged.values().chain(unreadable).chain(snapshot).cloned().collect();
+        ScrubStatus { damaged, ..self.totals.clone() }
     }
 
     /// Records a completed round of the scrub.
@@ -51,6 +56,7 @@ impl ScrubState {
             }
             Corruption::Snapshot { what, .. } => {
                 self.totals.found += 1;
+                self.snapshot = Some(what.clone());
                 let follows = "a fresh snapshot replaces it";
                 environment.diary.note(DiaryKind::Damage, format!("damaged file: {what}; {follows}"));
             }

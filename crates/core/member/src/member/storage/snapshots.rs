@@ -266,6 +266,7 @@ impl SnapshotPlan {
         environment
             .diary
             .note(DiaryKind::Snapshot, format!("has written a snapshot of {}", describe_log_id(meta.last)));
+        environment.status_due = true;
         self.under_way = false;
         let received = self.newest.clone().filter(|newest| newest.last.index > meta.last.index);
         let meta = received.unwrap_or(meta);

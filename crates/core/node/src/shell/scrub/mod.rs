@@ -1,16 +1,18 @@
 //! The scrub: rereads segments and snapshots slowly, and reports corruption to the member.
 //!
 //! [`round`] chooses the files and judges the results. This file runs it on a thread of low priority, with a rate
-//! limit. Between the rounds, it checks that no file is missing.
+//! limit. It also checks that no file is missing: every few seconds, and before the member stops.
 
 pub(super) mod round;
 
+use std::fs::{self, File};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use log::Folder;
+use log::{Folder, identity, replace};
 use member::{Corruption, Event};
 use tracing::warn;
 
@@ -33,19 +35,28 @@ const LIST_EVERY: Duration = Duration::from_secs(5);
 pub(super) struct Scrubber {
     log: PathBuf,
     snapshots: PathBuf,
+    /// The content of the log's identity file, which never changes while the member runs.
+    identity: Option<Vec<u8>>,
     index: LogIndex,
     store: Store,
     shared: Arc<Shared>,
-    /// Ends the thread when its other end is dropped.
+    /// A message announces a clean stop. The thread ends at once when the other end is dropped.
     stopped: Receiver<()>,
 }
 
 /// A wait was interrupted because the member stops.
-struct Stopped;
+#[derive(PartialEq)]
+enum Stopped {
+    /// It first replaces its missing files.
+    Soon,
+    Now,
+}
 
 impl Scrubber {
     pub(super) fn new(data: &Path, index: LogIndex, store: Store, shared: Arc<Shared>, stopped: Receiver<()>) -> Self {
-        Scrubber { log: data.join(LOG_FOLDER), snapshots: data.join(SNAPSHOT_FOLDER), index, store, shared, stopped }
+        let log = data.join(LOG_FOLDER);
+        let identity = fs::read(log.join(identity::FILE)).ok();
+        Scrubber { log, snapshots: data.join(SNAPSHOT_FOLDER), identity, index, store, shared, stopped }
     }
 
     /// Works until the member stops.
@@ -55,8 +66,17 @@ impl Scrubber {
             return;
         }
         lower_priority();
-        // Wait before the first round too, so that it does not slow down a restart.
-        while self.watch_files(scrub_interval).is_ok() && self.round().is_ok() {}
+        let stopped = loop {
+            // Wait before the first round too, so that it does not slow down a restart.
+            if let Err(stopped) = self.watch_files(scrub_interval).and_then(|()| self.round()) {
+                break stopped;
+            }
+        };
+
+        // The next start would lose the data of a missing file.
+        if stopped == Stopped::Soon && self.check_files() == Ok(true) {
+            while self.rest(CHECK_EVERY).is_ok() && !self.shared.status.borrow().scrub.damaged.is_empty() {}
+        }
     }
 
     /// Reports missing files for this time.
@@ -64,17 +84,48 @@ impl Scrubber {
         let began = Instant::now();
         while let Some(left) = time.checked_sub(began.elapsed()) {
             self.rest(left.min(LIST_EVERY))?;
-            self.store.report_missing();
-
-            let Ok(mut log) = Folder::inspect(&self.log) else {
-                self.report_missing_folder();
-                continue;
-            };
-            // The next round reports an unreadable folder.
-            if let Ok(missing) = DamagedSegments::missing(&mut log, &self.index) {
-                self.wait_until_purged(missing)?;
-            }
+            self.check_files()?;
         }
+        Ok(())
+    }
+
+    /// Reports the missing files, and waits until the missing segments are purged. Returns whether a snapshot is missing.
+    fn check_files(&self) -> Result<bool, Stopped> {
+        let Ok(mut log) = Folder::inspect(&self.log) else {
+            self.report_missing_folder();
+            return Ok(self.store.report_missing());
+        };
+
+        // The log's folder shows that the disk is still mounted, so files may be created on it.
+        self.store.recreate_folder();
+        if let Err(problem) = self.restore_identity() {
+            warn!("cannot write the missing `{}` file again: {problem}", identity::FILE);
+        }
+
+        let lacks_snapshot = self.store.report_missing();
+        // The next round reports an unreadable folder.
+        if let Ok(missing) = DamagedSegments::missing(&mut log, &self.index) {
+            self.wait_until_purged(missing)?;
+        }
+        Ok(lacks_snapshot)
+    }
+
+    /// Writes the identity file again if it is missing. No snapshot replaces it, and no member starts without it.
+    fn restore_identity(&self) -> io::Result<()> {
+        let file = self.log.join(identity::FILE);
+        let Some(content) = self.identity.as_ref().filter(|_| file.try_exists().is_ok_and(|exists| !exists)) else {
+            return Ok(());
+        };
+
+        let unfinished = self.log.join(format!("{}{}", identity::FILE, replace::SUFFIX));
+        let mut written = File::create(&unfinished)?;
+        written.write_all(content)?;
+        written.sync_all()?;
+        fs::rename(unfinished, &file)?;
+        File::open(&self.log)?.sync_all()?;
+
+        let what = format!("{} was missing, and is written again", file.display());
+        self.shared.inbox.post(Event::DamageFound { what });
         Ok(())
     }
 
@@ -89,7 +140,8 @@ impl Scrubber {
     fn rest(&self, time: Duration) -> Result<(), Stopped> {
         match self.stopped.recv_timeout(time) {
             Err(RecvTimeoutError::Timeout) => Ok(()),
-            Ok(()) | Err(RecvTimeoutError::Disconnected) => Err(Stopped),
+            Ok(()) => Err(Stopped::Soon),
+            Err(RecvTimeoutError::Disconnected) => Err(Stopped::Now),
         }
     }
 
@@ -101,7 +153,12 @@ impl Scrubber {
         let mut pace = RateLimiter::new(self.shared.limits.scrub_bytes_per_second);
         let began = Instant::now();
         let mut round = ScrubRound::begin(log, self.index.clone(), snapshots);
+        let mut listed = began;
         let damaged = loop {
+            if listed.elapsed() >= LIST_EVERY {
+                self.check_files()?;
+                listed = Instant::now();
+            }
             match round.step() {
                 ScrubStep::Read(bytes) => self.rest(pace.worked(bytes, began.elapsed()))?,
                 ScrubStep::Snapshot { file, problem } => self.store.set_aside(file, problem),

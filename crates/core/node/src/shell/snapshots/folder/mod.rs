@@ -111,6 +111,16 @@ impl SnapshotFile<OwnedFd> {
     }
 }
 
+impl Snapshots<log::Folder> {
+    /// Creates the folder again if another program has removed it. Its snapshots then count as missing.
+    pub(in crate::shell) fn recreate_if_removed(&mut self) -> io::Result<()> {
+        if self.storage.is_removed() {
+            self.storage = log::Folder::open(self.storage.path()).map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+}
+
 impl<S: Storage> Snapshots<S> {
     /// Opens the folder, removes unfinished files, and syncs the folder.
     ///

@@ -58,12 +58,22 @@ impl Store {
         }
     }
 
-    /// Reports the snapshots that another program has removed. This call blocks on the disk.
-    pub(in crate::shell) fn report_missing(&self) {
+    /// Reports the snapshots that another program has removed, and returns whether there are any. This call blocks on the disk.
+    pub(in crate::shell) fn report_missing(&self) -> bool {
         // The scrub reports an unreadable folder.
-        for file in self.with_snapshots(Snapshots::take_missing).unwrap_or_default() {
+        let missing = self.with_snapshots(Snapshots::take_missing).unwrap_or_default();
+        let has_missing = !missing.is_empty();
+        for file in missing {
             let what = format!("{file} is missing");
             self.shared.inbox.post(Event::CorruptionFound(Corruption::Snapshot { file, what }));
+        }
+        has_missing
+    }
+
+    /// See [`Snapshots::recreate_if_removed`]. This call blocks on the disk.
+    pub(in crate::shell) fn recreate_folder(&self) {
+        if let Err(problem) = self.with_snapshots(Snapshots::recreate_if_removed) {
+            warn!("cannot create the removed folder of snapshots again: {problem}");
         }
     }
 
