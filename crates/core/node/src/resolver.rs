@@ -76,7 +76,7 @@ struct Names {
 impl Default for Resolver {
     /// Asks the system, and keeps addresses for 30 seconds.
     fn default() -> Resolver {
-        Resolver::new(KEEP, ask_system)
+        Resolver::keeping(KEEP)
     }
 }
 
@@ -84,7 +84,13 @@ impl Resolver {
     /// Asks the system, and keeps addresses until it gives others. For callers to which a stranger at an old address does no harm.
     #[must_use]
     pub fn lasting() -> Resolver {
-        Resolver::new(Duration::MAX, ask_system)
+        Resolver::keeping(Duration::MAX)
+    }
+
+    /// Asks the system, and keeps addresses for this time.
+    #[must_use]
+    pub fn keeping(keep: Duration) -> Resolver {
+        Resolver::new(keep, ask_system)
     }
 
     /// Asks `look_up`, which may block, and uses its addresses for the time `keep` if later calls fail.

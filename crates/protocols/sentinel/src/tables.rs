@@ -128,10 +128,12 @@ pub(crate) fn replica_set(state: &State, name: &[u8]) -> Option<ReplicaSet> {
     state.get(SETS, name).map(|row| decode(row.value()))
 }
 
-/// Whether the row of a set other than `name` has this run ID.
+/// Whether the row of a set other than `name` has this run ID. Two new sets that name one master differently can both record it.
+/// The first of their names then gets the server, so that one set still replaces it.
 pub(crate) fn is_foreign(state: &State, name: &[u8], run_id: &str) -> bool {
     let has_it = |topology: &Topology| topology.servers().any(|server| server.run_id == run_id);
-    other_set(state, &run_id_prefix(run_id), name, has_it).is_some()
+    let is_own = || replica_set(state, name).is_some_and(|set| has_it(&set.topology));
+    other_set(state, &run_id_prefix(run_id), name, has_it).is_some_and(|other| other.as_bytes() < name || !is_own())
 }
 
 /// Another set that uses this address: for its master, or for a replica that is not down.

@@ -30,8 +30,8 @@ frontend::labels! {
             advice: "Move the clients to the members, then stop the Sentinels.", "请先将客户端切换到本集群，再停止原有的 Sentinel。";
         SERVER_ERRORS = "server_errors": "replica sets with servers that fail the leader's requests",
             "有服务器无法处理 Leader 请求的主从组";
-            advice: "Read the error in conclave why. Check the network, auth-user, auth-pass and the TLS settings.",
-                "请在 conclave why 中查看错误，并检查网络、auth-user、auth-pass 和 TLS 设置。";
+            advice: "Read the error in conclave why. Check the network, DNS, auth-user, auth-pass and the TLS settings.",
+                "请在 conclave why 中查看错误，并检查网络、DNS、auth-user、auth-pass 和 TLS 设置。";
         UNHEARD_SETS = "sets_without_hello_channel": "replica sets in which running Sentinels go unnoticed",
             "无法发现运行中 Sentinel 的主从组";
             advice: "Read the error in conclave why. Allow +subscribe and &__sentinel__:hello in the ACL of the servers.",

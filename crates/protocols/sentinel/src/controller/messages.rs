@@ -100,6 +100,8 @@ pub(crate) struct Info {
     pub(crate) rewrite: Option<Result<(), String>>,
     /// The address from which the answer came, if the server's host is a name.
     pub(crate) ip: Option<IpAddr>,
+    /// The reason why that name does not resolve at present.
+    pub(crate) lookup_error: Option<String>,
 }
 
 /// The source of a process's first data.

@@ -120,6 +120,8 @@ pub(super) struct Connection {
     /// See [`Info::ip`].
     ip: Option<IpAddr>,
     unconfirmed: Option<Unconfirmed>,
+    /// The reason why the server's name did not resolve for this connection, until it resolves again.
+    pub(super) lookup_error: Option<String>,
 }
 
 impl Connection {
@@ -137,6 +139,7 @@ impl Connection {
             login_error: None,
             poll: &["INFO"],
             ip,
+            lookup_error: unconfirmed.as_ref().map(|unconfirmed| unconfirmed.error.to_string()),
             unconfirmed,
         }
     }
@@ -188,7 +191,7 @@ impl Connection {
 
     /// Reads `INFO`. After an error of the disk, only `PING` tells whether the server's settings make it refuse writes.
     async fn examine(&mut self, reply: &Value, access: &Access) -> Result<Info, LinkError> {
-        let mut info = Info { ip: self.ip, ..self.read_info(reply, access)? };
+        let mut info = Info { ip: self.ip, lookup_error: self.lookup_error.clone(), ..self.read_info(reply, access)? };
         if parse::has_disk_error(&String::from_utf8_lossy(reply.as_bytes().unwrap_or_default())) {
             let mut pipeline = Pipeline::new(access);
             pipeline.push(&["PING"]);

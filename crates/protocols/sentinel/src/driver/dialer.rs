@@ -25,6 +25,8 @@ use crate::controller::{Address, Server, Topology};
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The wait for a look-up, if the row has the server's last IP address. A later answer serves the next connection.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long an answer of DNS vouches for an address. That is longer than the interval of polls, so even a slow answer serves one.
+const ANSWER_LIFETIME: Duration = Duration::from_secs(2);
 /// The time for one probe of the failure detector.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The probes beyond the budget. The member's reserve of open files has room for them.
@@ -62,7 +64,7 @@ impl Dialer {
             connections: Arc::new(Semaphore::new(connections_max)),
             connections_max,
             reply_bytes: settings.reply_bytes,
-            resolver: Resolver::default(),
+            resolver: Resolver::keeping(ANSWER_LIFETIME),
             last_ips: Arc::default(),
             spare_probes: Arc::new(Semaphore::new(SPARE_PROBES)),
             last_number: Arc::default(),
@@ -161,6 +163,11 @@ impl Dialer {
             Ok(Err(LinkError::Unresolved(_))) => Outcome::Unresolved,
             Ok(Err(_)) | Err(_) => Outcome::Unanswered,
         }
+    }
+
+    /// Whether a recent look-up of the name has succeeded. It starts another one, and waits for none.
+    pub(super) async fn resolves_again(&self, Address { host, port }: &Address) -> bool {
+        self.resolver.resolve(&format!("{host}:{port}"), Duration::ZERO).await.is_ok()
     }
 
     /// The error is [`LinkError::Refused`] only if each address of the name refuses.

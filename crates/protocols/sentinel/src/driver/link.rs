@@ -100,6 +100,9 @@ impl ServerLink {
             connection.log_in(&job.access).await?;
             connection
         };
+        if connection.lookup_error.is_some() && self.dialer.resolves_again(&self.address).await {
+            connection.lookup_error = None;
+        }
         let number = connection.number;
         let info = connection.info(&job.access).await?;
         self.connection = Some((connection, Arc::clone(&job.access)));

@@ -66,6 +66,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
         write_error: None,
         rewrite: None,
         ip: None,
+        lookup_error: None,
     })
 }
 

@@ -150,11 +150,14 @@ impl SetDriver {
         let observed = observations.servers.entry(address.to_string()).or_default();
         observed.is_connected = matches!(reply, Reply::Answered { .. });
         observed.error = match reply {
-            Reply::Answered { info, error, .. } => {
+            Reply::Answered { info, error, is_foreign, .. } => {
                 observed.last_sent = None;
                 observed.last_reply = Some(Instant::now());
                 observed.info = Some((**info).clone());
-                error.clone().or_else(|| info.write_error.clone())
+                let is_lost = *is_foreign && *address == self.row.topology.master.address;
+                let stranger = is_lost.then(|| "this server belongs to another set: remove one of the two".to_owned());
+                stranger
+                    .or_else(|| [error, &info.write_error, &info.lookup_error].into_iter().flatten().next().cloned())
             }
             Reply::Denied(reason) | Reply::Unresolved(reason) | Reply::Failed(reason) => Some(reason.clone()),
             Reply::Refused => Some("connection refused".to_owned()),

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use frontend::{ConnectionBudget, Scope};
@@ -417,4 +418,34 @@ async fn while_dns_fails_the_last_ip_address_serves_only_for_the_process_in_the_
     }
     let Reply::Answered { info, .. } = link.reply().await else { panic!("the poll failed") };
     assert_eq!(info.ip, Some([127, 0, 0, 1].into()));
+    assert!(info.lookup_error.is_some_and(|error| error.starts_with("cannot resolve cache.shop.test")));
+}
+
+#[tokio::test]
+async fn the_error_of_a_look_up_ends_on_the_same_connection_when_dns_returns() {
+    let (listener, direct) = listener().await;
+    let address = Address { host: "cache.shop.test".to_owned(), ..direct };
+    let is_mended = Arc::new(AtomicBool::new(false));
+    let dns = Arc::clone(&is_mended);
+    let mut dialer = dialer(&DriverSettings::default());
+    dialer.resolver = Resolver::new(LONG, move |_| {
+        let found = dns.load(Ordering::SeqCst).then(|| vec![([127, 0, 0, 1], 0).into()]);
+        found.ok_or_else(|| std::io::Error::other("SERVFAIL"))
+    });
+    let master = Server { run_id: "aa".to_owned(), last_ip: "127.0.0.1".to_owned(), ..Server::at(address.clone()) };
+    let mut link = TestLink::start_with(&address, &dialer.for_set(&Topology { master, ..Topology::default() }));
+
+    link.ask(None, LONG);
+    let mut peer = Peer::greet(&listener).await;
+    peer.answer("INFO", Value::bulk(INFO)).await;
+    let mut has_error = async |link: &mut TestLink| {
+        peer.answer("INFO", Value::bulk(INFO)).await;
+        matches!(link.reply().await, Reply::Answered { info, .. } if info.lookup_error.is_some())
+    };
+    assert!(has_error(&mut link).await);
+
+    is_mended.store(true, Ordering::SeqCst);
+    while dialer.resolver.resolve("cache.shop.test:1", LONG).await.is_err() {}
+    link.ask(None, LONG);
+    assert!(!has_error(&mut link).await);
 }

@@ -65,6 +65,14 @@ fn a_run_id_is_foreign_while_another_set_has_it() {
 }
 
 #[test]
+fn a_run_id_that_two_sets_have_recorded_belongs_to_the_first_of_them() {
+    let mut ensemble = Ensemble::with_set();
+    assert_eq!(ensemble.monitor("twin", address(9)), Value::ok());
+    ensemble.edit("twin", |topology| topology.master.run_id = "2".to_owned());
+    assert_eq!([&b"a"[..], b"m", b"twin"].map(|name| is_foreign(&ensemble.state, name, "2")), [true, false, true]);
+}
+
+#[test]
 fn a_key_that_a_load_left_in_the_index_does_not_count() {
     let mut ensemble = Ensemble::with_set();
     let mut transaction = ensemble.state.begin(0);

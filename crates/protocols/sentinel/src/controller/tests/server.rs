@@ -237,6 +237,7 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
         rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
         ip: None,
+        lookup_error: None,
     }
 }
 
