@@ -180,6 +180,32 @@ fn a_further_ca_stays_trusted_while_one_is_replaced() {
 }
 
 #[test]
+fn a_certificate_whose_key_was_handed_out_holds_the_retirement_of_its_ca_back() {
+    let workstation = Workstation::new();
+    fs::remove_file(workstation.0.path().join("clients/etcd-app.key")).unwrap();
+    workstation.succeeds("config init --new-ca etcd");
+    workstation.succeeds("config init --renew etcd");
+    workstation.refuses("config init --retire-ca etcd", "run with --client etcd-app first");
+    workstation.succeeds("config init --client etcd-app");
+    workstation.succeeds("config init --retire-ca etcd");
+}
+
+#[test]
+fn a_renewal_of_all_certificates_needs_each_trusted_ca() {
+    let workstation = Workstation::new();
+    fs::remove_dir_all(workstation.0.path().join("authorities")).unwrap();
+    workstation.refuses("config init --renew all", "unknown CA");
+}
+
+#[test]
+fn a_new_member_gets_no_copy_of_the_first_members_key() {
+    let workstation = Workstation::new();
+    workstation.write("m1/member.key.old", "secret");
+    workstation.succeeds("config init --hosts a.example,fd00::2,c.example");
+    assert!(!workstation.files().contains_key("m3/member.key.old"));
+}
+
+#[test]
 fn a_trusted_ca_stays_although_the_folder_cannot_sign_with_it() {
     let workstation = Workstation::new();
     let elsewhere = Workstation(tempfile::tempdir().unwrap());

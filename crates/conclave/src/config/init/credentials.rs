@@ -9,6 +9,7 @@ use frontend::access::Setup;
 use super::certificates::{Authority, Holder, Pair, is_from};
 use super::folder::{AUTHORITIES, CLIENTS, Folder, REPLACED};
 use crate::config::{Member, edit};
+use crate::protocols::FRONT_ENDS;
 
 /// The name of the members' CA.
 pub(super) const MEMBERS: &str = "members";
@@ -50,6 +51,13 @@ impl Credentials<'_> {
     pub(super) fn authorities(&self) -> Vec<String> {
         let files = self.folder.list(&format!("{AUTHORITIES}/"));
         files.iter().filter_map(|file| Some(file.strip_suffix("-ca.pem")?.to_owned())).collect()
+    }
+
+    /// The names of all CAs that the first member trusts, whether or not the folder has their keys.
+    pub(super) fn trusted_authorities(&self) -> Vec<String> {
+        let names = FRONT_ENDS.iter().map(|protocol| protocol.name).chain([MEMBERS]);
+        let is_trusted = |name: &&str| self.folder.get(&self.trust_files(name)[0]).is_some();
+        names.filter(is_trusted).map(str::to_owned).collect()
     }
 
     /// Creates the members' CA, the certificate of the first member, and the first account.
@@ -103,20 +111,22 @@ impl Credentials<'_> {
         self.sign(MEMBERS, &stem, holder)
     }
 
-    /// Signs the certificate `PROTOCOL-USER`, unless the folder has it.
+    /// Signs the certificate `PROTOCOL-USER`, unless the folder has it with its key.
     pub(super) fn add_client(&mut self, client: &str) -> anyhow::Result<()> {
         let (name, user) = client.split_once('-').unwrap_or_default();
         // A certificate of the members' CA has all rights.
         ensure!(!["", MEMBERS].contains(&name), "invalid --client {client:?}: use PROTOCOL-USER, as in etcd-billing");
         check_user("user in --client", user)?;
         let stem = format!("{CLIENTS}/{client}");
-        if self.pem(&stem).is_some() { Ok(()) } else { self.sign(name, &stem, Holder::named(user)) }
+        if self.has_pair(&stem) { Ok(()) } else { self.sign(name, &stem, Holder::named(user)) }
     }
 
     /// Replaces each certificate of a CA by one with a new key and the same names. A member's also gets its present host.
     pub(super) fn renew(&mut self, name: &str) -> anyhow::Result<()> {
         self.check_name(name)?;
-        for stem in self.certificates(name) {
+        let mut renewed = self.certificates(name);
+        renewed.retain(|stem| name == MEMBERS || self.has_pair(stem));
+        for stem in renewed {
             let mut holder = self.holder(&stem)?;
             let member = self.members.iter().find(|member| stem == format!("{}/member", member.name));
             let host = member.map(|member| member.host().trim_matches(['[', ']']).to_owned());
@@ -144,7 +154,11 @@ impl Credentials<'_> {
         let Some(certificate) = self.pem(&next(name)).map(str::to_owned) else { return Ok(()) };
         let is_old = |stem: &String| self.pem(stem).is_some_and(|own| !is_from(own, &certificate));
         if let Some(stem) = self.certificates(name).into_iter().find(is_old) {
-            bail!("{stem}.pem is from the old CA: run with --renew {name} first, and install the new certificates");
+            let option = match stem.strip_prefix(&format!("{CLIENTS}/")) {
+                Some(client) if !self.has_pair(&stem) => format!("--client {client}"),
+                _ => format!("--renew {name}"),
+            };
+            bail!("{stem}.pem is from the old CA: run with {option} first, and install the new certificates");
         }
 
         let key = self.folder.require(&format!("{}.key", next(name)))?.to_owned();
@@ -221,8 +235,12 @@ impl Credentials<'_> {
             self.pem(stem).is_some_and(|own| signers.any(|signer| is_from(own, signer)))
         };
         let prefix = format!("{CLIENTS}/{name}-");
-        let keys = self.folder.list(&prefix);
-        keys.iter().filter_map(|key| Some(format!("{prefix}{}", key.strip_suffix(".key")?))).filter(is_signed).collect()
+        let files = self.folder.list(&prefix);
+        files
+            .iter()
+            .filter_map(|file| Some(format!("{prefix}{}", file.strip_suffix(".pem")?)))
+            .filter(is_signed)
+            .collect()
     }
 
     fn sign(&mut self, name: &str, stem: &str, holder: Holder) -> anyhow::Result<()> {
@@ -241,6 +259,10 @@ impl Credentials<'_> {
 
     fn pem(&self, stem: &str) -> Option<&str> {
         self.folder.get(&format!("{stem}.pem"))
+    }
+
+    fn has_pair(&self, stem: &str) -> bool {
+        self.pem(stem).is_some() && self.folder.get(&format!("{stem}.key")).is_some()
     }
 
     fn set_pair(&mut self, stem: &str, pair: Pair) {

@@ -107,7 +107,8 @@ pub(super) fn add(folder: &mut Folder, host: &str) -> anyhow::Result<Member> {
     for name in folder.list(&format!("{}/", like.member)) {
         let text = folder.require(&format!("{}/{name}", like.member))?;
         let text = if name == "conclave.toml" { edit::hand_to(text, like.own(), &new)? } else { text.to_owned() };
-        if !OWN_FILES.contains(&name.as_str()) {
+        // That includes copies, such as `member.key.old`.
+        if !OWN_FILES.iter().any(|own| name.starts_with(own)) {
             folder.set(&format!("{}/{name}", new.name), text);
         }
     }

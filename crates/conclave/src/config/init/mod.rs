@@ -197,15 +197,16 @@ fn change_credentials(
     added: &[Member],
     protocols: &[&FrontEnd],
 ) -> anyhow::Result<()> {
-    let authorities = credentials.authorities();
-    for name in &authorities {
+    for name in &credentials.authorities() {
         credentials.spread(name);
     }
     added.iter().try_for_each(|member| credentials.add_member(member))?;
     protocols.iter().try_for_each(|protocol| credentials.add_protocol(protocol))?;
     arguments.client.iter().try_for_each(|client| credentials.add_client(client))?;
 
-    let renewed = if arguments.renew.iter().any(|name| name == "all") { &authorities } else { &arguments.renew };
+    // The operator may keep CAs elsewhere. Their certificates must not be left out silently.
+    let trusted = credentials.trusted_authorities();
+    let renewed = if arguments.renew.iter().any(|name| name == "all") { &trusted } else { &arguments.renew };
     renewed.iter().try_for_each(|name| credentials.renew(name))?;
     arguments.new_ca.iter().try_for_each(|name| credentials.add_next_authority(name))?;
     arguments.retire_ca.iter().try_for_each(|name| credentials.retire_authority(name))

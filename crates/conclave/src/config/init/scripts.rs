@@ -42,7 +42,7 @@ archive=$(mktemp)
 trap '[ $? = 0 ] || echo "exit 1"; rm "$archive"' EXIT
 cd "$folder"
 conclave health --config conclave.toml >&2
-tar -c -h -f "$archive" --exclude-tag-all=conclave.toml --exclude=member.key --exclude=member.pem -- *
+tar -c -h -f "$archive" --exclude-tag-all=conclave.toml --exclude='member.key*' --exclude='member.pem*' -- *
 files=$(base64 "$archive")
 printf "files='%s'\n" "$files"
 "#;
