@@ -155,6 +155,12 @@ impl Leases {
         LeaseRows { id, tables: self.attached.iter(), current: None }
     }
 
+    /// The first key from `from` on that a lease has in a table.
+    pub(crate) fn first_key(&self, id: LeaseId, table: TableId, from: &[u8]) -> Option<Vec<u8>> {
+        let mut attached = self.index(table)?.range(Bound::Included(&attached_key(id, from)), Bound::Unbounded);
+        Some(attached.next()?.0.strip_prefix(&id.to_key())?.to_vec())
+    }
+
     /// How many rows are attached to a lease.
     pub(crate) fn row_count(&self, id: LeaseId) -> usize {
         self.attached.iter().map(|(_, index)| index.count_prefix(&id.to_key())).sum()

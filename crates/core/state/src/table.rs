@@ -2,8 +2,10 @@
 //!
 //! A table counts its own bytes. The state updates the leases, the feed and the running hash after each put or delete.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::{Arc, OnceLock};
 
 use crate::history::{OldVersions, is_indexed};
 use crate::lease::LeaseId;
@@ -145,7 +147,7 @@ impl Catalog {
     }
 }
 
-/// The rows of one table. Clone is two pointers.
+/// The rows of one table. Clone is a few pointers.
 #[derive(Clone)]
 pub(crate) struct Table {
     pub(crate) id: TableId,
@@ -154,6 +156,8 @@ pub(crate) struct Table {
     pub(crate) past: Option<OldVersions>,
     /// The size of all live keys and encoded rows.
     pub(crate) bytes: u64,
+    /// See [`State::derived`](crate::State::derived).
+    pub(crate) derived: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
 /// The old and the new row of a put.
@@ -168,7 +172,7 @@ impl Table {
             History::Kept => Some(OldVersions::default()),
             History::EventsOnly | History::Unversioned => None,
         };
-        Table { id: spec.id, rows: Tree::new(), past, bytes: 0 }
+        Table { id: spec.id, rows: Tree::new(), past, bytes: 0, derived: OnceLock::new() }
     }
 
     /// See [`Tree::flush`].

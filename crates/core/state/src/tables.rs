@@ -42,12 +42,13 @@ impl Tables {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
-    /// Changes one table, and updates the total size.
+    /// Changes one table, drops the value that was derived from it, and updates the total size.
     #[inline]
     pub(crate) fn change<T>(&mut self, position: usize, change: impl FnOnce(&mut Table) -> T) -> T {
         let table = &mut Arc::make_mut(&mut self.chunks[position / CHUNK_TABLES])[position % CHUNK_TABLES];
         let before = Size { rows: table.rows.len(), bytes: table.bytes };
         let result = change(table);
+        table.derived.take();
         if !table.id.is_decision_table() {
             self.size.rows = self.size.rows - before.rows + table.rows.len();
             self.size.bytes = self.size.bytes - before.bytes + table.bytes;
@@ -91,6 +92,26 @@ mod tests {
         let pairs = before.tables().chunks.iter().zip(&state.tables().chunks);
         assert_eq!(pairs.map(|(old, new)| Arc::ptr_eq(old, new)).collect::<Vec<_>>(), [true, false]);
         assert_eq!([&before, &state].map(State::rows), [0, 1]);
+    }
+
+    #[test]
+    fn a_derived_value_lasts_until_its_own_table_changes() {
+        let [accounts, keys] = [0x10, 0x11].map(TableId);
+        let mut state = State::new(&[accounts, keys].map(|id| TableSpec { id, name: "rows", history: History::Kept }));
+        let put = |state: &mut State, table| {
+            let mut transaction = state.begin(1);
+            transaction.put(table, b"key", b"value", LeaseId::NONE);
+            transaction.finish();
+        };
+        assert_eq!(*state.derived(accounts, || "first"), "first");
+        let before = state.clone();
+
+        put(&mut state, keys);
+        assert_eq!(*state.derived(accounts, || "second"), "first");
+
+        put(&mut state, accounts);
+        assert_eq!(*state.derived(accounts, || "third"), "third");
+        assert_eq!(*before.derived(accounts, || "fourth"), "first");
     }
 
     #[test]

@@ -99,6 +99,18 @@ impl<'a> TableHistory<'a> {
         index.last_through(key, revision)
     }
 
+    /// The first revision after `revision` that changed `key`.
+    fn first_change_after(self, key: &[u8], live: Option<&'a Row>, revision: u64) -> Option<u64> {
+        let indexed = self.table.past.as_ref().and_then(|index| index.first_after(key, revision));
+        let mut first = indexed.or(live.map(Row::modified)).filter(|first| *first > revision)?;
+
+        // No earlier version after `revision` is indexed, so the steps back find them all.
+        while let Some(row) = self.step_back(key, first).filter(|row| row.modified() > revision) {
+            first = row.modified();
+        }
+        Some(first)
+    }
+
     /// The row of `key` that `revision` replaced, if an early change did that.
     fn step_back(self, key: &[u8], revision: u64) -> Option<&'a Row> {
         work::read(0);

@@ -16,7 +16,7 @@ pub struct RangeAt<'a> {
     revision: u64,
     live: Peeked<'a, Row>,
     past: Option<OldVersionKeys<'a>>,
-    /// The buffer of the key that `next` has returned last.
+    /// The key at which the cursor stands.
     key: Vec<u8>,
 }
 
@@ -37,27 +37,41 @@ impl<'a> RangeAt<'a> {
     #[expect(clippy::should_implement_trait, reason = "a lending cursor cannot be an Iterator")]
     pub fn next(&mut self) -> Option<(&[u8], &'a Row)> {
         loop {
-            let past_key = self.past.as_ref().and_then(|past| past.next.as_deref());
-            let order = match (&self.live.next, past_key) {
-                (None, None) => return None,
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some((live, _)), Some(past)) => live.as_slice().cmp(past),
-            };
-            let mut live = None;
-            if order.is_le() {
-                let (key, row) = self.live.advance().expect("a live key was compared");
-                self.key = key;
-                live = Some(row);
-            }
-            if order.is_ge() {
-                let past = self.past.as_mut().expect("a stored key was compared");
-                self.key = past.advance().expect("a stored key was compared");
-            }
+            let live = self.next_key()?;
             if let Some((_, Some(row))) = self.history.search(&self.key, live, self.revision) {
                 return Some((&self.key, row));
             }
         }
+    }
+
+    /// The first revision after the cursor's that changed one of the remaining keys.
+    pub(crate) fn first_later_change(mut self) -> Option<u64> {
+        let next_change =
+            || self.next_key().map(|live| self.history.first_change_after(&self.key, live, self.revision));
+        std::iter::from_fn(next_change).flatten().min()
+    }
+
+    /// Moves to the next live or indexed key, and returns its live row if it has one.
+    fn next_key(&mut self) -> Option<Option<&'a Row>> {
+        let past_key = self.past.as_ref().and_then(|past| past.next.as_deref());
+        let order = match (&self.live.next, past_key) {
+            (None, None) => return None,
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (Some((live, _)), Some(past)) => live.as_slice().cmp(past),
+        };
+
+        let mut live = None;
+        if order.is_le() {
+            let (key, row) = self.live.advance().expect("a live key was compared");
+            self.key = key;
+            live = Some(row);
+        }
+        if order.is_ge() {
+            let past = self.past.as_mut().expect("a stored key was compared");
+            self.key = past.advance().expect("a stored key was compared");
+        }
+        Some(live)
     }
 }
 

@@ -18,6 +18,7 @@ mod maintenance;
 mod merge;
 mod restore;
 
+use std::any::Any;
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -209,6 +210,17 @@ impl State {
         row
     }
 
+    /// A value that is computed from the rows of one table, such as an index of permissions. `derive` runs once after each
+    /// change of that table, and later clones of the state share its result. It must read no other table.
+    ///
+    /// # Panics
+    /// If the table has a derived value of another type.
+    pub fn derived<T: Any + Send + Sync>(&self, table: TableId, derive: impl FnOnce() -> T) -> &T {
+        work::read(0);
+        let value = self.table(table).derived.get_or_init(|| Arc::new(derive()));
+        value.downcast_ref().expect("a table has one type of derived value")
+    }
+
     /// The row at the zero-based index `before`, in key order. The earlier rows are not visited.
     pub fn nth(&self, table: TableId, before: usize) -> Option<(Vec<u8>, &Row)> {
         work::read(0);
@@ -299,6 +311,24 @@ impl State {
         revision: u64,
     ) -> Result<RangeAt<'_>, HistoryError> {
         Ok(RangeAt::new(self.readable_at(table, revision)?, from, to, revision))
+    }
+
+    /// The first revision after `revision` that changed a row between two bounds. It takes time in proportion to
+    /// [`State::count_versions`], however many other rows have changed.
+    ///
+    /// # Errors
+    /// If the revision is below the compaction point or in the future.
+    ///
+    /// # Panics
+    /// If the table keeps no history and the revision is not the current one.
+    pub fn first_change_after(
+        &self,
+        table: TableId,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        revision: u64,
+    ) -> Result<Option<u64>, HistoryError> {
+        Ok(self.range_at(table, from, to, revision)?.first_later_change())
     }
 
     /// How many rows lay between two bounds at `revision`. Takes time in proportion to the changes since then, or
@@ -397,6 +427,11 @@ impl State {
     /// Rows attached to a lease, ordered by table and key.
     pub fn lease_rows(&self, id: LeaseId) -> LeaseRows<'_> {
         self.leases.rows(id)
+    }
+
+    /// The first key from `from` on that is attached to a lease in this table.
+    pub fn first_leased_key(&self, id: LeaseId, table: TableId, from: &[u8]) -> Option<Vec<u8>> {
+        self.leases.first_key(id, table, from)
     }
 
     /// How many rows are attached to a lease, without visiting them.

@@ -3,7 +3,7 @@
 //! In the model, a compaction removes no data. It only raises the *compaction point*, below which reads must fail.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use crate::history::OldVersions;
 use crate::{Change, ChangeKind, Changes, History, HistoryError, LeaseId, Row, State, TableId};
@@ -173,6 +173,12 @@ impl Model {
             }
             assert_eq!(found, expected, "at revision {revision} of {}", self.revision);
             assert_eq!(state.count_at(KEPT, from, to, revision), Ok(expected.len()));
+            let later = self.events.iter().filter(|event| event.table == KEPT && event.revision > revision);
+            let changed = later
+                .filter(|event| RangeBounds::<[u8]>::contains(&(from, to), &event.key[..]))
+                .map(|event| event.revision)
+                .min();
+            assert_eq!(state.first_change_after(KEPT, from, to, revision), Ok(changed), "after revision {revision}");
             for (_, key) in self.versions.keys().filter(|(table, _)| *table == KEPT) {
                 let row = state.get_at(KEPT, key, revision).expect("not compacted");
                 assert_eq!(row.map(ModelRow::of).as_ref(), self.row_at(KEPT, key, revision));
