@@ -61,6 +61,9 @@ pub(crate) trait Command: Message {
 
     /// Its name and key for the list of slow requests.
     fn operation(&self) -> Operation;
+
+    /// A copy as the leader will read it. It shares the keys and values.
+    fn to_request(&self) -> Request;
 }
 
 /// A response that begins with a header.
@@ -78,6 +81,10 @@ macro_rules! commands {
 
                 fn operation(&self) -> Operation {
                     Operation::new(stringify!($variant))$(.on($key(self)))?
+                }
+
+                fn to_request(&self) -> Request {
+                    Request::$variant(self.clone())
                 }
             }
         )*

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `hasher` | bcrypt on a bounded number of threads |
 //! | `password`, `users` | the only user of a port, and files with several users |
+//! | `prepared` | each user's rights, prepared once for each change of the accounts |
 //! | `reloaded` | the problems of files that cannot be reloaded |
 //! | `login`, `attempts` | the limit on failed logins, and their lines in the audit log |
 //! | `network` | networks in CIDR notation, and the client behind trusted proxies |
@@ -13,6 +14,7 @@ mod hasher;
 mod login;
 mod network;
 mod password;
+mod prepared;
 mod reloaded;
 mod users;
 
@@ -25,6 +27,7 @@ pub use self::hasher::{HashCounts, HashError, Hasher};
 pub use self::login::{Login, LoginLimit, Sent};
 pub use self::network::{Network, Proxies};
 pub use self::password::{DEFAULT_USER, Password};
+pub use self::prepared::PreparedRights;
 pub use self::reloaded::{NO_USERS, NOT_RELOADED, files_without_users, reload_problems};
 pub use self::users::{Passwords, UserFile};
 

@@ -12,6 +12,7 @@ use std::ops::Bound;
 use prost::Message;
 use state::{LeaseId, Row, State, Transaction};
 
+use super::rights::Accounts;
 use crate::tables::AUTH;
 use crate::wire::authpb::Role;
 
@@ -74,14 +75,19 @@ pub(crate) fn settings_row(state: &State) -> Option<&Row> {
 }
 
 /// The settings; those of an ensemble that never heard of authentication if there are none.
-pub(crate) fn settings(state: &State) -> Settings {
+pub(super) fn stored_settings(state: &State) -> Settings {
     settings_row(state)
         .map_or_else(|| Settings { revision: FIRST_REVISION, ..Settings::default() }, |row| decode(row.value()))
 }
 
-/// Whether requests are checked. Costs one look-up if they are not.
+/// The settings, decoded once for each change of the accounts.
+pub(crate) fn settings(state: &State) -> &Settings {
+    &Accounts::of(state).settings
+}
+
+/// Whether requests are checked.
 pub(crate) fn enabled(state: &State) -> bool {
-    settings_row(state).is_some() && settings(state).enabled
+    settings(state).enabled
 }
 
 /// A user.

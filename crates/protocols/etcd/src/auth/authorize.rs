@@ -72,10 +72,9 @@ fn operation(state: &State, caller: &Caller, operation: &RequestOp) -> Result<()
 
 /// Whoever attaches a key to a lease could end the others by it, so he must be allowed to write those as well.
 fn put(state: &State, caller: &Caller, request: &PutRequest) -> Result<(), Refusal> {
-    let nothing = bytes::Bytes::new();
-    permit::keys(state, caller, &request.key, &nothing, Access::Write)?;
+    permit::keys(state, caller, &request.key, b"", Access::Write)?;
     permit::lease_keys(state, caller, request.lease, Access::Write)?;
-    if request.prev_kv { permit::keys(state, caller, &request.key, &nothing, Access::Read) } else { Ok(()) }
+    if request.prev_kv { permit::keys(state, caller, &request.key, b"", Access::Read) } else { Ok(()) }
 }
 
 fn delete_range(state: &State, caller: &Caller, request: &DeleteRangeRequest) -> Result<(), Refusal> {

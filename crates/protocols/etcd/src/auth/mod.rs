@@ -2,6 +2,7 @@
 //!
 //! - [`accounts`]: users, roles and settings as rows of the state, read by everybody and written by the leader.
 //! - [`permit`]: whether a caller may touch a range of keys, as of one state.
+//! - [`rights`], [`key_set`]: each user's permissions, prepared so that a check is a look-up.
 //! - [`tokens`]: how a client shows who it is: simple tokens, [`jwt`], or a certificate.
 //! - [`last_uses`]: the times that keep simple tokens valid.
 //! - [`passwords`]: the errors of hashing, and secrets.
@@ -14,9 +15,11 @@
 pub(crate) mod accounts;
 pub(crate) mod authorize;
 mod jwt;
+mod key_set;
 pub(crate) mod last_uses;
 pub(crate) mod passwords;
 pub(crate) mod permit;
+mod rights;
 mod tokens;
 
 pub use tokens::{TokenError, TokenKind};

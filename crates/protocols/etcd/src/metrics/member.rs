@@ -50,8 +50,8 @@ pub(super) fn server(page: &mut MetricsPage, shared: &Shared, status: &Status) {
     let receiving = status.transfers.iter().filter(|transfer| !transfer.sending).count();
     let help = "Snapshots being received";
     page.gauge("etcd_server_snapshot_apply_in_progress_total", help, receiving);
-    let settings = accounts::settings(&shared.handle.view());
-    page.gauge("etcd_debugging_auth_revision", "Changes of users, roles and permissions", settings.revision);
+    let revision = accounts::settings(&shared.handle.view()).revision;
+    page.gauge("etcd_debugging_auth_revision", "Changes of users, roles and permissions", revision);
 }
 
 /// The alarms that stand, of all members.

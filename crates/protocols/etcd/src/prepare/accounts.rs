@@ -20,7 +20,7 @@ pub(super) fn enable(
     transaction: &mut Transaction<'_>,
     request: &EnableAuth,
 ) -> Result<pb::AuthEnableResponse, Refusal> {
-    let mut settings = accounts::settings(transaction.state());
+    let mut settings = accounts::settings(transaction.state()).clone();
     if !settings.enabled {
         let root = accounts::user(transaction.state(), ROOT).ok_or(Refusal::RootUserMissing)?;
         if !root.is_root() {
@@ -35,7 +35,7 @@ pub(super) fn enable(
 
 /// Disables authentication. Users and roles stay.
 pub(super) fn disable(transaction: &mut Transaction<'_>) -> pb::AuthDisableResponse {
-    let mut settings = accounts::settings(transaction.state());
+    let mut settings = accounts::settings(transaction.state()).clone();
     if settings.enabled {
         settings.enabled = false;
         settings.secret.clear();
@@ -204,7 +204,7 @@ fn existing_role(state: &State, name: &str) -> Result<Role, Refusal> {
 
 /// Moves the authentication revision on and returns it.
 fn moved_on(transaction: &mut Transaction<'_>) -> u64 {
-    let mut settings = accounts::settings(transaction.state());
+    let mut settings = accounts::settings(transaction.state()).clone();
     settings.revision += 1;
     accounts::put_settings(transaction, &settings);
     settings.revision

@@ -10,7 +10,8 @@ use prost::encoding::{WireType, decode_varint};
 use state::{LeaseId, Row, State, Transaction};
 
 use super::{Etcd, header};
-use crate::auth::accounts;
+use crate::auth::Caller;
+use crate::auth::permit::{self, Access};
 use crate::command::{Command as _, encode_reply, split};
 use crate::tables::{ALARMS, KEYS, lease};
 use crate::wire::etcdserverpb::compare::CompareTarget;
@@ -22,7 +23,8 @@ const GUARDED_COST: usize = 3;
 
 /// A put without options.
 pub(super) struct Update<'a> {
-    pub(super) key: &'a [u8],
+    caller: Caller,
+    key: &'a [u8],
     value: &'a [u8],
     lease: i64,
     /// The `mod_revision` that a transaction requires of the key. Zero means that the key must be absent.
@@ -33,28 +35,28 @@ impl<'a> Update<'a> {
     /// `None` for any other command. The field numbers below are those of etcd's `rpc.proto`.
     pub(super) fn parse(encoded: &'a [u8]) -> Option<Update<'a>> {
         match split(encoded)? {
-            (PutRequest::KIND, _, message) => Update::of_put(Fields(message)),
-            (TxnRequest::KIND, _, message) => Update::of_transaction(Fields(message)),
+            (PutRequest::KIND, caller, message) => Update::of_put(caller, Fields(message)),
+            (TxnRequest::KIND, caller, message) => Update::of_transaction(caller, Fields(message)),
             _ => None,
         }
     }
 
-    fn of_put(mut put: Fields<'a>) -> Option<Update<'a>> {
+    fn of_put(caller: Caller, mut put: Fields<'a>) -> Option<Update<'a>> {
         let key = put.bytes(1).filter(|key| !key.is_empty())?;
         let value = put.bytes(2).unwrap_or_default();
         let lease = put.number(3).unwrap_or_default().cast_signed();
-        put.is_empty().then_some(Update { key, value, lease, guard: None })
+        put.is_empty().then_some(Update { caller, key, value, lease, guard: None })
     }
 
     /// Accepts "if the key has this `mod_revision`, put it", with an optional "else get it".
-    fn of_transaction(mut transaction: Fields<'a>) -> Option<Update<'a>> {
+    fn of_transaction(caller: Caller, mut transaction: Fields<'a>) -> Option<Update<'a>> {
         let mut compare = Fields(transaction.bytes(1)?);
         let target = compare.number(2)?;
         let compared_key = compare.bytes(3)?;
         let mod_revision = compare.number(6)?;
 
         let success = Fields(transaction.bytes(2)?);
-        let update = Update::of_put(success.only(2)?)?;
+        let update = Update::of_put(caller, success.only(2)?)?;
 
         let read_key = match transaction.bytes(3) {
             Some(failure) => {
@@ -90,10 +92,18 @@ impl<'a> Update<'a> {
         limits.max_txn_operations > 0
             && limits.max_read_keys >= GUARDED_COST
             && state.is_empty(ALARMS)
-            && !accounts::enabled(state)
+            && self.is_permitted(state)
             && self.key.len() + self.value.len() <= state.max_row_bytes()
             && (self.lease == 0 || lease(state, self.lease).is_some())
             && self.guard.is_none_or(|guard| guard == state.get(KEYS, self.key).map_or(0, Row::modified))
+    }
+
+    /// The guard reads the key, and a put with a lease may end that lease's other keys.
+    fn is_permitted(&self, state: &State) -> bool {
+        let may = |access| permit::keys(state, &self.caller, self.key, b"", access).is_ok();
+        may(Access::Write)
+            && (self.guard.is_none() || may(Access::Read))
+            && permit::lease_keys(state, &self.caller, self.lease, Access::Write).is_ok()
     }
 }
 

@@ -8,7 +8,7 @@ use node::{Failure, Reply};
 
 use super::call;
 use crate::auth::Caller;
-use crate::command::{Command, HasHeader as _, Request, decode_reply, encode};
+use crate::command::{Command, HasHeader as _, Request, decode_reply};
 use crate::error::Refusal;
 use crate::wire::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut, RequestTxn};
 use crate::wire::etcdserverpb::{RequestOp, TxnRequest};
@@ -40,7 +40,7 @@ fn is_denial(refusal: Refusal) -> bool {
 pub(super) fn begin<S: Command>(caller: &Caller, request: &S) -> Audit {
     // The commands from `AuthEnable` on are about users, roles and alarms.
     let kind = if S::KIND >= crate::command::EnableAuth::KIND { Kind::Admin } else { Kind::Write };
-    describe(of(kind, &caller.user), caller, request)
+    describe(of(kind, &caller.user), request)
 }
 
 /// Writes that line. A denied write gets one at every level.
@@ -58,18 +58,18 @@ pub(super) fn end<S: Command>(audit: Audit, caller: &Caller, request: &S, decide
     match decode_reply::<S>(reply.bytes.clone()) {
         Ok(mut response) => {
             let revision = response.header_mut().as_ref().and_then(|header| u64::try_from(header.revision).ok());
-            end_applied(audit.revision(revision.unwrap_or(reply.view.revision())), caller, request, &reply.bytes);
+            end_applied(audit.revision(revision.unwrap_or(reply.view.revision())), request, &reply.bytes);
         }
         Err(Refusal::ReplyNotAllowed) => audit.discard(),
         Err(refusal) if !is_denial(refusal) => audit.end(Outcome::Failed),
         Err(_) if audit.is_on() => audit.end(Outcome::Denied),
-        Err(_) => describe(of(Kind::Refusal, &caller.user), caller, request).end(Outcome::Denied),
+        Err(_) => describe(of(Kind::Refusal, &caller.user), request).end(Outcome::Denied),
     }
 }
 
 /// A transaction has the keys of the branch that ran. One that only read has failed.
-fn end_applied<S: Command>(audit: Audit, caller: &Caller, request: &S, reply: &Bytes) {
-    let Ok((_, Request::Txn(transaction))) = Request::decode(&encode(caller, request)) else {
+fn end_applied<S: Command>(audit: Audit, request: &S, reply: &Bytes) {
+    let Request::Txn(transaction) = request.to_request() else {
         return audit.end(Outcome::Ok);
     };
     let has_succeeded = decode_reply::<TxnRequest>(reply.clone()).is_ok_and(|response| response.succeeded);
@@ -79,13 +79,12 @@ fn end_applied<S: Command>(audit: Audit, caller: &Caller, request: &S, reply: &B
     }
 }
 
-fn describe<S: Command>(audit: Audit, caller: &Caller, request: &S) -> Audit {
+fn describe<S: Command>(audit: Audit, request: &S) -> Audit {
     if !audit.is_on() {
         return audit;
     }
     let audit = audit.operation(&request.operation().name());
-    let Ok((_, request)) = Request::decode(&encode(caller, request)) else { return audit };
-    match request {
+    match request.to_request() {
         Request::Put(put) => audit.subject(put.key),
         Request::DeleteRange(delete) => audit.subjects([delete.key, delete.range_end]),
         Request::Txn(both) => audit.subjects(written_keys(&both.success)).subjects(written_keys(&both.failure)),

@@ -92,7 +92,7 @@ passed_on! {
                     continue;
                 }
                 let salt = u64::from_le_bytes(passwords::secret()?[..8].try_into().expect("eight bytes of a secret"));
-                let token = self.tokens.make(&settings, &name, &user, unix_seconds(), salt);
+                let token = self.tokens.make(settings, &name, &user, unix_seconds(), salt);
                 let token = token.ok_or(Refusal::VerifyOnly)?;
                 login.succeed(&name);
                 return Ok(Response::new(pb::AuthenticateResponse { header: self.header_of(&now), token }));

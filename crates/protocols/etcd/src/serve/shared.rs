@@ -369,7 +369,7 @@ impl Shared {
         if let Some(token) = &credentials.token {
             let token = token.to_str().map_err(|_| Refusal::InvalidAuthToken)?;
             let token = token.strip_prefix(TOKEN_PREFIX).unwrap_or(token);
-            let read = self.tokens.read(&accounts::settings(&view), token, unix_seconds());
+            let read = self.tokens.read(accounts::settings(&view), token, unix_seconds());
             if read.is_none() {
                 audit::of(Kind::Refusal, "").operation("token").end(Outcome::Denied);
             }

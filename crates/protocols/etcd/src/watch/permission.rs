@@ -28,7 +28,8 @@ pub(super) struct Permissions {
     gauge: GaugeGuard,
     /// The same for the connection.
     count: WatchCount,
-    /// The accounts as they were when all watches were found to be allowed.
+    /// The accounts as they were when all watches were found to be allowed. A later watch is admitted by these or by newer ones.
+    /// So as long as the accounts are still these, no watch needs another check.
     checked: Option<Row>,
 }
 
@@ -60,8 +61,6 @@ impl Permissions {
         watchers.insert(watch.token, Watcher { caller, range: watch.range.clone() });
         self.gauge.set(watchers.len());
         self.count.set(watchers.len());
-        // Permissions may have changed since the watch was admitted.
-        self.checked = None;
     }
 
     pub(super) fn closed(&mut self, token: u64) {

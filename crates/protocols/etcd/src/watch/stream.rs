@@ -19,7 +19,7 @@ use state::State;
 
 use super::events::{EventFilter, compacted, fragments, history};
 use super::pending::{PendingEvents, Source};
-use super::unsynced::UnsyncedWatches;
+use super::unsynced::{UnsyncedWatches, next_change};
 use crate::range::key_range::KeyRange;
 use crate::tables::signed;
 use crate::wire::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
@@ -354,6 +354,7 @@ impl Stream {
     ///
     /// A step that is `frugal` gathers only a few changes. Returns also about the bytes that the step holds until its responses are sent.
     pub(crate) fn catch_up(&mut self, state: &State, frugal: bool) -> (Vec<u64>, usize) {
+        self.skip_unchanged(state);
         let behind = self.behind.below(u64::MAX);
         let live_from = behind.iter().filter_map(|token| Some(self.watches.get(token)?.live_from)).max().unwrap_or(0);
         let wants = |token: u64, revision: u64| {
@@ -384,6 +385,22 @@ impl Stream {
             self.place(token);
         }
         (Vec::new(), walk.changes * CHANGE_BYTES + walk.bytes.min(limits.batch_bytes))
+    }
+
+    /// Moves the watches that are furthest behind to the next change of their keys, so that no scan reads the history before it.
+    fn skip_unchanged(&mut self, state: &State) {
+        let mut lookups_left = self.limits.scan_changes;
+        while let Some((place, token)) = self.behind.first() {
+            let watch = self.watches.get_mut(&token).expect("a watch that is gone is not behind");
+            let Some(change) = next_change(state, &watch.range, place, &mut lookups_left) else { return };
+            if change == place {
+                return;
+            }
+
+            self.behind.remove(place, token, &watch.range);
+            watch.next = change.min(watch.live_from);
+            self.place(token);
+        }
     }
 
     /// The most bytes that a step of catching up holds, unless it is frugal.

@@ -1,4 +1,5 @@
-//! Unsynced watches: those of a stream that catch up from history. One scan of the history serves them all. Knows no response and no ID.
+//! Unsynced watches: those of a stream that catch up from history. One scan of the history serves them all, and
+//! [`next_change`] spares them the parts that do not concern them. Knows no response and no ID.
 //!
 //! Invariant: a watch stands here by the first revision that it has not been shown, from when it falls behind until it
 //! has caught up or is gone; that revision changes in [`super::stream`] only after it was taken out.
@@ -135,6 +136,21 @@ impl UnsyncedWatches {
         }
         Ok(walk)
     }
+}
+
+/// The first revision from `from` on that changed a key of the range, or else the next revision of the state. It looks each key up
+/// in the index. `None` if that needs more than `lookups_left`, if a scan may be quicker, or if the index lacks that history.
+pub(super) fn next_change(state: &State, range: &KeyRange, from: u64, lookups_left: &mut usize) -> Option<u64> {
+    let (start, end) = range.bounds();
+    let lookups = if matches!(range, KeyRange::Single(_)) { 1 } else { state.count_versions(KEYS, start, end).max(1) };
+    let revisions = (state.revision() + 1).checked_sub(from)?;
+    if lookups as u64 > revisions {
+        return None;
+    }
+
+    *lookups_left = lookups_left.checked_sub(lookups)?;
+    let change = state.first_change_after(KEYS, start, end, from.checked_sub(1)?).ok()?;
+    Some(change.unwrap_or(state.revision() + 1))
 }
 
 /// What the change feed is told. It serves prefixes more cheaply than ranges.

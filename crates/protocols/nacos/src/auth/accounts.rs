@@ -6,7 +6,7 @@ use frontend::credentials::{Login, is_equal};
 use prost::Message as _;
 
 use super::passwords::{PASSWORD_BYTES_MAX, check_hash, secret};
-use super::permissions::matches;
+use super::patterns::matches;
 use super::{Action, Resource, authorize, has_administrator, newest_view};
 use crate::command::Kind;
 use crate::error::Error;

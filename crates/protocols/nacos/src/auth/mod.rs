@@ -4,6 +4,7 @@
 
 pub(crate) mod accounts;
 mod passwords;
+mod patterns;
 mod permissions;
 mod previous_key;
 mod settings;
@@ -19,7 +20,9 @@ use frontend::credentials::{self, is_equal};
 use node::{Handle, View};
 
 use self::passwords::{PASSWORD_BYTES_MAX, Passwords};
-pub(crate) use self::permissions::{Action, ReadRights, Resource, names_public};
+pub(crate) use self::patterns::names_public;
+use self::permissions::Rights;
+pub(crate) use self::permissions::{Action, ReadRights, Resource};
 use self::previous_key::PreviousKey;
 pub(crate) use self::previous_key::is_published;
 pub(crate) use self::settings::{AuthSettings, KEYS};
@@ -342,7 +345,7 @@ pub(crate) fn user_of_own_token(shared: &Shared, text: &str) -> Result<String, E
 }
 
 fn is_signed(view: &View, token: &Token<'_>) -> bool {
-    rows::user(view, &token.claims.user).is_some_and(|user| token.is_issued_with(&user.secrets.token_key))
+    Rights::of(view, &token.claims.user).is_some_and(|rights| token.is_issued_with(&rights.token_key))
 }
 
 fn user_unless_expired(token: Token<'_>) -> Result<String, Error> {

@@ -1,12 +1,13 @@
 //! Permissions: whether the roles of a user allow an action on a resource. Knows no token or connection.
 
+use std::sync::Arc;
+
+use frontend::credentials::PreparedRights;
 use registry::ServiceName;
 use state::State;
 
-use crate::tables::accounts::{self, ADMINISTRATOR};
-
-/// The name of the default namespace. A permission may also leave it out.
-const PUBLIC: &str = "public";
+use super::patterns::{PUBLIC, Patterns, or};
+use crate::tables::accounts::{self, ACCOUNTS, ADMINISTRATOR, Permission};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
@@ -50,8 +51,36 @@ impl Resource<'_> {
     }
 }
 
-fn or<'a>(text: &'a str, default: &'a str) -> &'a str {
-    if text.is_empty() { default } else { text }
+/// All that a request needs of its user. It is prepared once for each change of the accounts.
+pub(super) struct Rights {
+    pub(super) token_key: Vec<u8>,
+    readable: Arc<Patterns>,
+    writable: Arc<Patterns>,
+}
+
+impl Rights {
+    /// `None` if no user has this name.
+    pub(super) fn of(state: &State, name: &str) -> Option<Arc<Rights>> {
+        state.derived(ACCOUNTS, PreparedRights::default).get(name, || {
+            let user = accounts::user(state, name)?;
+            let roles = user.roles.iter().map(|role| accounts::role(state, role));
+            let permissions: Vec<Permission> = roles.flat_map(|role| role.permissions).collect();
+            let [readable, writable] = ['r', 'w'].map(|letter| {
+                let granted = permissions.iter().filter(|permission| permission.action.contains(letter));
+                Arc::new(Patterns::of(granted.map(|permission| permission.resource.as_str())))
+            });
+
+            let bytes = readable.bytes() + writable.bytes();
+            Some((Rights { token_key: user.secrets.token_key, readable, writable }, bytes))
+        })
+    }
+
+    fn patterns(&self, action: Action) -> &Arc<Patterns> {
+        match action {
+            Action::Read => &self.readable,
+            Action::Write => &self.writable,
+        }
+    }
 }
 
 pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resource<'_>) -> bool {
@@ -59,11 +88,9 @@ pub(super) fn allows(state: &State, name: &str, action: Action, resource: Resour
     if name == ADMINISTRATOR {
         return true;
     }
-    let Some(user) = accounts::user(state, name) else { return false };
+    let Some(rights) = Rights::of(state, name) else { return false };
     let Some(parts) = resource.parts() else { return matches!(resource, Resource::Any) };
-    let letter = if action == Action::Read { 'r' } else { 'w' };
-    let mut permissions = user.roles.iter().flat_map(|role| accounts::role(state, role).permissions);
-    permissions.any(|permission| permission.action.contains(letter) && covers(&permission.resource, &parts))
+    rights.patterns(action).cover(&parts)
 }
 
 /// A service that the user may not write, and whose name differs only in case from the one that it writes.
@@ -77,61 +104,39 @@ pub(super) fn forbidden_spelling(state: &State, user: &str, action: Action, reso
 }
 
 /// The patterns of all resources that a user may read. A list reads them once, and compares each row with them.
-pub(crate) struct ReadRights(Vec<String>);
+pub(crate) struct ReadRights(Arc<Patterns>);
 
 impl ReadRights {
     /// `name` is `None` only while authentication is off.
     pub(crate) fn of(state: &State, name: Option<&str>) -> ReadRights {
-        ReadRights::with_letter(state, name, 'r')
+        ReadRights::for_action(state, name, Action::Read)
     }
 
     /// The same for the resources that a user may write. A page offers its buttons by them, without a refusal in the audit log.
     pub(crate) fn for_writing(state: &State, name: Option<&str>) -> ReadRights {
-        ReadRights::with_letter(state, name, 'w')
+        ReadRights::for_action(state, name, Action::Write)
     }
 
-    fn with_letter(state: &State, name: Option<&str>, letter: char) -> ReadRights {
-        let Some(name) = name.filter(|name| *name != ADMINISTRATOR) else { return ReadRights(vec!["*".to_owned()]) };
-        let roles = accounts::user(state, name).map(|user| user.roles).unwrap_or_default();
-        let permissions = roles.iter().flat_map(|role| accounts::role(state, role).permissions);
-        let granted = permissions.filter(|permission| permission.action.contains(letter));
-        ReadRights(granted.map(|permission| permission.resource).collect())
+    fn for_action(state: &State, name: Option<&str>, action: Action) -> ReadRights {
+        let Some(name) = name.filter(|name| *name != ADMINISTRATOR) else {
+            return ReadRights(Arc::new(Patterns::of(["*"].into_iter())));
+        };
+        ReadRights(Rights::of(state, name).map(|rights| Arc::clone(rights.patterns(action))).unwrap_or_default())
     }
 
     pub(crate) fn allows(&self, resource: Resource<'_>) -> bool {
-        resource.parts().is_some_and(|parts| self.0.iter().any(|pattern| covers(pattern, &parts)))
+        resource.parts().is_some_and(|parts| self.0.cover(&parts))
     }
 
     /// Whether a pattern may cover anything in this namespace.
     pub(crate) fn reaches(&self, namespace: &str) -> bool {
-        let mut namespaces = self.0.iter().map(|pattern| pattern.split(':').next().unwrap_or_default());
-        namespaces.any(|pattern| matches(or(pattern, PUBLIC), or(namespace, PUBLIC)))
+        self.0.reach(namespace)
     }
 
-    /// The number of patterns. The time of a check grows with it.
+    /// The number of patterns. A check compares that many if all begin with `*`.
     pub(crate) fn pattern_count(&self) -> usize {
-        self.0.len()
+        self.0.count()
     }
-}
-
-/// Each part is compared by itself. Names may hold colons, and must not pass for another group or kind by them.
-fn covers(pattern: &str, [namespace, group, name]: &[String; 3]) -> bool {
-    let Some((namespaces, rest)) = pattern.split_once(':') else { return pattern == "*" };
-    let is_split = |(at, _): (usize, &str)| matches(&rest[..at], group) && matches(&rest[at + 1..], name);
-    matches(or(namespaces, PUBLIC), namespace) && (rest == "*" || rest.match_indices(':').any(is_split))
-}
-
-/// Whether a resource covers the public namespace by its name, and would not cover an empty one.
-pub(crate) fn names_public(resource: &str) -> bool {
-    resource.split_once(':').is_some_and(|(namespaces, _)| matches(namespaces, PUBLIC) && !matches(namespaces, ""))
-}
-
-/// Whether `text` fits a pattern in which `*` stands for any text. Takes linear time.
-pub(super) fn matches(pattern: &str, text: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
-    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
-    inner.and_then(|inner| middle.split('*').try_fold(inner, |text, part| Some(text.split_once(part)?.1))).is_some()
 }
 
 #[cfg(test)]
@@ -161,8 +166,22 @@ mod tests {
             (":*:lock/job-*", Resource::Lock { key: "job-1" }, true),
             ("dev:G:config/a*a", config("dev", "G", "a"), false),
         ] {
-            assert_eq!(covers(pattern, &resource.parts().unwrap()), is_covered, "{pattern} {resource:?}");
+            let patterns = Patterns::of([pattern].into_iter());
+            assert_eq!(patterns.cover(&resource.parts().unwrap()), is_covered, "{pattern} {resource:?}");
         }
+    }
+
+    #[test]
+    fn a_check_reads_the_roles_again_only_after_a_change_of_the_accounts() {
+        let mut state = with_team();
+        let check = |state: &State| state::Work::of(|| allows(state, "app", Action::Read, config("other", "G", "a")));
+        change(&mut state, "team", Change::Grant(permission("other:*", "r"))).unwrap();
+        assert!(check(&state).0);
+        let (is_allowed, work) = check(&state);
+        assert_eq!((is_allowed, work.bytes_read), (true, 0));
+
+        change(&mut state, "team", Change::Revoke(permission("other:*", "r"))).unwrap();
+        assert!(!check(&state).0);
     }
 
     #[test]

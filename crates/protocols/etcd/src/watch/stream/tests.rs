@@ -307,14 +307,15 @@ fn history_that_is_gone_cancels_the_watch_and_says_what_is_left() {
 fn many_watches_from_far_back_read_the_history_once() {
     let limits = StreamLimits { watches: 200, batch_events: 1000, scan_changes: 100, ..LIMITS };
     let mut bench = Bench::new(limits);
-    bench.put("a", "1");
+    // A range with more keys than a step may look up.
+    (0..101).for_each(|number| bench.put(&format!("a{number}"), "1"));
     for _ in 0..2000 {
         bench.put("x", "1");
     }
     bench.put("a", "2");
     bench.dispatch_all();
     for start in 0..200 {
-        bench.create(watch("a", "", start % 20 + 3));
+        bench.create(watch("a", "b", start % 20 + 103));
     }
     assert_eq!(bench.read().len(), 200, "all are created");
     let mut walks = 0;
@@ -322,8 +323,41 @@ fn many_watches_from_far_back_read_the_history_once() {
         bench.catch_up();
         walks += 1;
     }
-    assert!((20..=22).contains(&walks), "{walks} walks through 2002 changes, 100 at a time");
+    assert!((20..=22).contains(&walks), "{walks} walks through 2001 changes, 100 at a time");
     assert_eq!(bench.read().len(), 200, "each is told the last change");
+}
+
+#[test]
+fn a_resumed_watch_of_few_keys_skips_the_changes_of_other_keys() {
+    let mut bench = Bench::new(LIMITS);
+    bench.put("b1", "1");
+    for change in [("a", Some("1")), ("b1", None)] {
+        (0..1000).for_each(|_| bench.put("x", "1"));
+        bench.write(&[change]);
+    }
+    bench.dispatch_all();
+    for (key, range_end) in [("a", ""), ("b", "c"), ("never", "")] {
+        bench.create(watch(key, range_end, 3));
+    }
+
+    (0..2).for_each(|_| bench.catch_up());
+    assert!(!bench.stream.is_behind());
+    assert_eq!(bench.read(), ["0@2004+", "1@2004+", "2@2004+", "0@1007 a=1/1003", "1@2004 !b1/2004"]);
+}
+
+/// The index has lost that deletion, but a watch from the compacted revision must still get it.
+#[test]
+fn a_deletion_at_the_compacted_revision_is_not_skipped() {
+    let mut bench = Bench::new(LIMITS);
+    bench.put("a", "1");
+    bench.write(&[("a", None)]);
+    bench.put("x", "1");
+    bench.dispatch_all();
+    bench.compact(3);
+    bench.state.reclaim(usize::MAX);
+    bench.create(watch("a", "", 3));
+    bench.catch_up_all();
+    assert_eq!(bench.read(), ["0@4+", "0@4 !a/3"]);
 }
 
 /// Seen at a real etcd 3.4 by the oracle.
