@@ -3,7 +3,8 @@
 use std::error::Error;
 
 const FOLDER: &str = "../../protocols/etcd/proto";
-const DESCRIPTIONS: [&str; 5] = ["kv.proto", "watch.proto", "lease.proto", "auth.proto", "mvcc.proto"];
+const DESCRIPTIONS: [&str; 6] =
+    ["kv.proto", "watch.proto", "lease.proto", "auth.proto", "maintenance.proto", "mvcc.proto"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={FOLDER}");

@@ -41,6 +41,8 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
+    say("training: etcd on a secure cluster")?;
+    compare::train_secure(&[EARLY_SNAPSHOTS], round)?;
     for (name, loads) in LOADS {
         say(&format!("training: {name}"))?;
         let mut ensemble = Ensemble::start_with(3, &[EARLY_SNAPSHOTS])?;

@@ -72,11 +72,11 @@ const FAILOVER: &[Row] = &[
 ];
 
 pub(super) const RUNS: [Run; 8] = [
-    run("etcd-lone", "compare", "--first-line 1 --last-line 1", ETCD_LONE),
-    run("etcd-many", "compare", "--first-line 4 --last-line 4", ETCD_MANY),
-    run("etcd-memory", "compare", "--first-line 13 --last-line 13 --runs 3", ETCD_MEMORY),
-    run("zookeeper-lone", "compare", "--first-line 14 --last-line 14", ZOOKEEPER_LONE),
-    run("zookeeper-reads", "compare", "--first-line 19 --last-line 19", ZOOKEEPER_READS),
+    run("etcd-lone", "compare", "--first-line 12 --last-line 12", ETCD_LONE),
+    run("etcd-many", "compare", "--first-line 15 --last-line 15", ETCD_MANY),
+    run("etcd-memory", "compare", "--first-line 24 --last-line 24 --runs 3", ETCD_MEMORY),
+    run("zookeeper-lone", "compare", "--first-line 25 --last-line 25", ZOOKEEPER_LONE),
+    run("zookeeper-reads", "compare", "--first-line 30 --last-line 30", ZOOKEEPER_READS),
     run("redis", "bench redis", "--sets 0", REDIS_ROWS),
     run("rocketmq", "bench rocketmq", "", ROCKETMQ_ROWS),
     run("failover", "failover", "killed hung", FAILOVER),

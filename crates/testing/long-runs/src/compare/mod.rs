@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`lines`] | the loads |
 //! | [`side`] | the members of one server |
+//! | [`secure`] | the files and members of a secure cluster |
 //! | [`floor`] | three processes that do the least work for a lone write, or for events |
 //! | [`distance`] | the round trip through a relay |
 //! | [`speed`] | rounds of a load, by the wall clock and by CPU time; memory |
@@ -23,6 +24,7 @@ pub(crate) mod floor;
 mod kernel;
 pub(crate) mod lines;
 mod report;
+mod secure;
 mod side;
 mod speed;
 mod threads;
@@ -37,7 +39,8 @@ use conclave_e2e::binary;
 use conclave_e2e::ensemble::Ensemble;
 
 use crate::command_line::{numbers, say};
-use lines::{Cluster, LINES, Line, Measured, Protocol, QUICK_LINES};
+use lines::{Cluster, LINES, Line, Measured, Protocol, QUICK_LINES, SECURE};
+use secure::SecureFiles;
 use side::Side;
 use speed::{Rounds, Run};
 
@@ -73,9 +76,12 @@ impl Table {
         for (line, runs) in self.rows.iter().filter(|(_, runs)| !runs.is_empty()) {
             say(&report::row(*line, runs, is_judged))?;
         }
-        for ((.., measured), runs) in &self.rows {
-            if matches!(measured, Measured::Updates) && !runs.is_empty() {
-                say(&format!("\n{}", threads::table(&self.titles, runs, is_judged && self.titles.len() > 1)))?;
+        for ((title, _, measured), runs) in &self.rows {
+            if matches!(measured, Measured::Updates(_)) && !runs.is_empty() {
+                say(&format!(
+                    "\n{title}\n\n{}",
+                    threads::table(&self.titles, runs, is_judged && self.titles.len() > 1)
+                ))?;
             }
         }
         report::costs(&self.titles, &self.rows).map_or(Ok(()), |costs| say(&format!("\n{costs}")))
@@ -164,6 +170,20 @@ pub(crate) async fn train(ensemble: &Ensemble, protocol: Protocol, round: Durati
         if has_clients && cluster == Cluster::USUAL && measured.protocol() == protocol {
             side.clients(measured).await?.run(0, round).await.context(title)?;
         }
+    }
+    Ok(())
+}
+
+/// The same for the lines of a secure cluster, on members with these settings.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn train_secure(settings: &[&str], round: Duration) -> anyhow::Result<()> {
+    let files = SecureFiles::new()?;
+    let (side, members) = Side::secure("Conclave", &files, &binary(), settings, SECURE).await?;
+    for (title, _, measured) in LINES.into_iter().filter(|(_, cluster, _)| cluster.permissions.is_some()) {
+        side.clients(measured).await?.run(0, round).await.context(title)?;
+    }
+    for mut member in members {
+        ensure!(member.stop().success(), "a member has failed:\n{}", member.log());
     }
     Ok(())
 }

@@ -6,18 +6,22 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::resident_bytes;
 use conclave_e2e::relay::Relay;
 use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
+use test_kit::MemberProcess;
 
+use super::etcd::endpoint::{Endpoint, Logins};
 use super::etcd::peers::Peers;
+use super::etcd::resumed::Resumed;
+use super::etcd::setup;
 use super::etcd::updates::Updates;
 use super::etcd::watchers::Watchers;
 use super::floor::Floor;
 use super::lines::{Cluster, KEYS, Load, Measured, Protocol, VALUE, ZOOKEEPER_MIXED};
+use super::secure::SecureFiles;
 use super::{etcd, zookeeper};
 
 /// Java compiles ZooKeeper while it runs. These are the times of load before the first line, and before each line.
@@ -36,10 +40,16 @@ pub(crate) struct Side {
     pub(crate) processes: Vec<u32>,
     /// The shortest time of load before the first round of a line.
     pub(crate) warm_up: Duration,
+    logins: Option<Logins>,
     _members: Box<dyn Any>,
 }
 
 impl Side {
+    /// A side without logins, whose members keep running when it is dropped.
+    fn new(title: &'static str, addresses: Vec<String>, processes: Vec<u32>) -> Side {
+        Side { title, addresses, processes, warm_up: Duration::ZERO, logins: None, _members: Box::new(()) }
+    }
+
     /// New members of Conclave, which run this program.
     pub(crate) async fn conclave(
         title: &'static str,
@@ -48,11 +58,33 @@ impl Side {
         cluster: Cluster,
         protocol: Protocol,
     ) -> anyhow::Result<Side> {
+        if cluster.permissions.is_some() {
+            let files = SecureFiles::new()?;
+            let (side, members) = Side::secure(title, &files, program, settings, cluster).await?;
+            return Ok(Side { _members: Box::new((members, files)), ..side });
+        }
         let mut ensemble = Ensemble::start_all(program, tempfile::tempdir()?, cluster.members, settings)?;
         if !cluster.distance.is_zero() {
             move_apart(&mut ensemble, cluster.distance)?;
         }
         Side::of(title, ensemble, protocol).await
+    }
+
+    /// New members of Conclave with these files. The caller keeps their processes.
+    pub(crate) async fn secure(
+        title: &'static str,
+        files: &SecureFiles,
+        program: &Path,
+        settings: &[&str],
+        cluster: Cluster,
+    ) -> anyhow::Result<(Side, Vec<MemberProcess>)> {
+        let (addresses, members) = files.start(program, settings)?;
+        let processes = members.iter().map(MemberProcess::id).collect();
+        let side = Side { logins: Some(files.logins()?), ..Side::new(title, addresses, processes) };
+        for (endpoint, member) in side.endpoints().iter().zip(&members) {
+            setup::until_serving(endpoint).await.map_err(|error| error.context(member.log()))?;
+        }
+        Ok((side.prepared(cluster, Protocol::Etcd).await?, members))
     }
 
     /// Running members of Conclave.
@@ -73,7 +105,7 @@ impl Side {
             Protocol::ZooKeeper => members.clone().map(|member| member.zookeeper.clone()).collect(),
         };
         let processes = members.map(|member| member.pid).collect();
-        Side { title, addresses, processes, warm_up: Duration::ZERO, _members: Box::new(()) }.prepared(protocol).await
+        Side::new(title, addresses, processes).prepared(Cluster::USUAL, protocol).await
     }
 
     /// The real servers of a protocol.
@@ -81,28 +113,31 @@ impl Side {
         let side = match protocol {
             Protocol::Etcd => {
                 let peers = Peers::start(tempfile::tempdir()?, cluster).await?;
-                let addresses = peers.addresses.clone();
-                let processes = peers.processes();
-                Side { title: "etcd", addresses, processes, warm_up: Duration::ZERO, _members: Box::new(peers) }
+                let side = Side::new("etcd", peers.addresses.clone(), peers.processes());
+                Side { logins: peers.logins.clone(), _members: Box::new(peers), ..side }
             }
             Protocol::ZooKeeper => {
                 ensure!(cluster == Cluster::USUAL, "ZooKeeper is compared only with three members on loopback");
                 let addresses = free_addresses::<3>().to_vec();
                 let servers = Servers::start(&classes(), &addresses, Purpose::Benchmark)?;
-                let processes = servers.processes();
-                Side { title: "ZooKeeper", addresses, processes, warm_up: JAVA_WARM_UP, _members: Box::new(servers) }
+                let side = Side::new("ZooKeeper", addresses, servers.processes());
+                Side { warm_up: JAVA_WARM_UP, _members: Box::new(servers), ..side }
             }
         };
-        let side = side.prepared(protocol).await?;
+        let side = side.prepared(cluster, protocol).await?;
         if protocol == Protocol::ZooKeeper {
             side.clients(ZOOKEEPER_MIXED).await?.run(0, JAVA_FIRST_WARM_UP).await?;
         }
         Ok(side)
     }
 
-    async fn prepared(mut self, protocol: Protocol) -> anyhow::Result<Side> {
+    async fn prepared(mut self, cluster: Cluster, protocol: Protocol) -> anyhow::Result<Side> {
+        let first = &self.endpoints()[0];
+        if let Some(permissions) = cluster.permissions {
+            setup::enable_users(first, permissions).await?;
+        }
         match protocol {
-            Protocol::Etcd => fill(&self.addresses[0], Fill { keys: KEYS, value: VALUE }).await?,
+            Protocol::Etcd => setup::fill(first, cluster.value_bytes()).await?,
             Protocol::ZooKeeper => zookeeper::fill(&self.addresses[0], KEYS).await?,
         }
         let leader = self.leader(protocol).await?;
@@ -111,11 +146,16 @@ impl Side {
         Ok(self)
     }
 
+    /// The members for clients of etcd, in the order of the addresses.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        self.addresses.iter().map(|address| Endpoint::new(address, self.logins.clone())).collect()
+    }
+
     /// The place of the member that leads now.
     pub(crate) async fn leader(&self, protocol: Protocol) -> anyhow::Result<usize> {
         for place in 0..self.addresses.len() {
             let leads = match protocol {
-                Protocol::Etcd => etcd::leads(&self.addresses[place]).await?,
+                Protocol::Etcd => etcd::leads(&self.endpoints()[place]).await?,
                 Protocol::ZooKeeper => zookeeper::leads(&self.addresses[place]).await?,
             };
             if leads {
@@ -133,12 +173,18 @@ impl Side {
 
     /// Connects the clients of a line.
     pub(crate) async fn clients(&self, measured: Measured) -> anyhow::Result<Clients> {
-        let used_by = |load: Load| &self.addresses[if load.is_at_leader { self.addresses.len() - 1 } else { 0 }..];
+        let members = self.endpoints();
+        let first_used = |load: Load| if load.is_at_leader { members.len() - 1 } else { 0 };
         Ok(match measured {
-            Measured::Etcd(load) => Clients::Etcd(etcd::load::Clients::connect(load, used_by(load)).await?),
-            Measured::ZooKeeper(load) => Clients::ZooKeeper(zookeeper::Clients::connect(load, used_by(load))?),
-            Measured::Events(watches) => Clients::Watchers(Watchers::open(&self.addresses, watches).await?),
-            Measured::Updates => Clients::Updates(Updates::open(&self.addresses).await?),
+            Measured::Etcd(load) => {
+                Clients::Etcd(etcd::load::Clients::connect(load, &members[first_used(load)..]).await?)
+            }
+            Measured::ZooKeeper(load) => {
+                Clients::ZooKeeper(zookeeper::Clients::connect(load, &self.addresses[first_used(load)..])?)
+            }
+            Measured::Events(watches) => Clients::Watchers(Watchers::open(&members, watches).await?),
+            Measured::Updates(load) => Clients::Updates(Updates::open(&members, load).await?),
+            Measured::Resumed(wanted) => Clients::Resumed(Resumed::prepare(&members, wanted).await?),
             Measured::Memory { .. } => bail!("the line of memory has no clients"),
         })
     }
@@ -169,6 +215,7 @@ pub(crate) enum Clients {
     ZooKeeper(zookeeper::Clients),
     Watchers(Watchers),
     Updates(Updates),
+    Resumed(Resumed),
     Floor(Floor),
 }
 
@@ -180,6 +227,7 @@ impl Clients {
             Clients::ZooKeeper(clients) => clients.run(round, lasts).await,
             Clients::Watchers(watchers) => watchers.run(VALUE, lasts).await,
             Clients::Updates(updates) => updates.run(lasts.max(UPDATES_ROUND_MIN)).await,
+            Clients::Resumed(resumed) => resumed.run(lasts).await,
             Clients::Floor(floor) => floor.run(lasts).await,
         }
     }

@@ -88,7 +88,7 @@ pub(crate) async fn measure(
         return memory(Fill { keys, value: MEMORY_VALUE }, puts, sides).await;
     }
     let term = async |side: &Side| match measured.protocol() {
-        Protocol::Etcd => etcd::term(&side.addresses[0]).await,
+        Protocol::Etcd => etcd::term(&side.endpoints()[0]).await,
         Protocol::ZooKeeper => Ok(0),
     };
     let mut loaded = Vec::new();
@@ -120,7 +120,7 @@ pub(crate) async fn measure(
             if let Some(side) = sides.get(place) {
                 let before = std::mem::replace(&mut terms[place], term(side).await?);
                 figures.elections = terms[place].saturating_sub(before);
-                if matches!(measured, Measured::Updates) {
+                if matches!(measured, Measured::Updates(_)) {
                     figures.threads.swap(0, side.leader(Protocol::Etcd).await?);
                 }
             }

@@ -88,6 +88,7 @@ fn request(work: Work, round: usize, client: usize, count: usize) -> Request {
             create(CREATE, &format!("/new/{round:04}-{client:06}-{count:08}"), Some(&vec![b'v'; value]), 0, 0)
         }
         Work::Get { .. } | Work::Mixed { .. } => Request::Read { opcode: GET_DATA, place: place(), watch: false },
+        Work::Transaction { .. } => unreachable!("only lines of etcd have transactions"),
     }
 }
 

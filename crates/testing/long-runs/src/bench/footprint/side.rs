@@ -1,7 +1,5 @@
 //! The members of one server with its default settings, and their highest peak. Knows no load.
 
-use std::time::Duration;
-
 use anyhow::bail;
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::zookeeper::server::{Purpose, classes};
@@ -10,6 +8,7 @@ use tempfile::TempDir;
 
 use super::clients::{Protocol, block_on};
 use super::{PATIENT, peak_mebibytes};
+use crate::compare::etcd::endpoint::Endpoint;
 use crate::compare::etcd::peers::Peers;
 use crate::compare::lines::Cluster;
 use crate::compare::{etcd, zookeeper};
@@ -68,7 +67,7 @@ impl Members {
                 (addresses, Running::Conclave(Box::new(ensemble)))
             }
             Side::Etcd => {
-                let peers = block_on(Peers::start(folder, Cluster { members: count, distance: Duration::ZERO }))?;
+                let peers = block_on(Peers::start(folder, Cluster::of(count, 0)))?;
                 (peers.addresses.clone(), Running::Etcd(peers))
             }
             Side::ZooKeeper => {
@@ -88,7 +87,7 @@ impl Members {
     pub(super) fn leader(&self) -> anyhow::Result<usize> {
         for (place, address) in self.addresses.iter().enumerate() {
             let leads = match self.side.protocol() {
-                Protocol::Etcd => block_on(etcd::leads(address))?,
+                Protocol::Etcd => block_on(etcd::leads(&Endpoint::new(address, None)))?,
                 _ => block_on(zookeeper::leads(address))?,
             };
             if leads || self.addresses.len() == 1 {

@@ -1,13 +1,20 @@
 //! A lean client of etcd's API: gRPC on HTTP/2 without a library between. The load shares its processors with the servers, so it
-//! has to be cheap. Knows no single method.
+//! has to be cheap.
 
 use anyhow::{Context as _, ensure};
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Method, Request};
 use prost::Message;
 use prost::bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use tokio::net::TcpStream;
+
+use super::endpoint::Endpoint;
+
+pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(super) const TRANSACTION: &str = "/etcdserverpb.KV/Txn";
+pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 /// Bytes that a server may send before they are read.
 const WINDOW: u32 = 1 << 20;
@@ -23,19 +30,18 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects to a member at `address`.
+    /// Connects to a member.
     ///
     /// # Errors
     /// It does not serve.
-    pub(crate) async fn connect(address: &str) -> anyhow::Result<Client> {
-        let socket = TcpStream::connect(address).await.with_context(|| format!("cannot connect to {address}"))?;
-        socket.set_nodelay(true)?;
+    pub(crate) async fn connect(member: &Endpoint) -> anyhow::Result<Client> {
+        let socket = member.connect().await?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW).initial_connection_window_size(16 * WINDOW);
         let (sender, connection) = builder.handshake(socket).await?;
         // Its end is noticed by the calls.
         tokio::spawn(connection);
-        Ok(Client { sender, address: address.to_owned() })
+        Ok(Client { sender, address: member.address.clone() })
     }
 
     /// Calls a method that has one answer. `None`: the answer is empty.
@@ -49,6 +55,11 @@ impl Client {
         let answer = answers.next().await?.context("the answer is missing")?;
         ensure!(answers.next().await?.is_none(), "there is more than one answer");
         Ok(answer)
+    }
+
+    /// Makes these changes in one transaction, and returns its revision.
+    pub(super) async fn write_all(&mut self, success: Vec<pb::RequestOp>) -> anyhow::Result<i64> {
+        revision_of(self.call(TRANSACTION, &pb::TxnRequest { success, ..Default::default() }).await?)
     }
 
     /// Begins a call whose requests and answers are streams.
@@ -124,4 +135,16 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
     bytes.put_u32(u32::try_from(length).expect("requests are small"));
     message.encode(&mut bytes).expect("there is room");
     bytes.freeze()
+}
+
+pub(super) fn put(key: &[u8], value: &[u8]) -> pb::RequestOp {
+    let put = pb::PutRequest { key: key.to_vec(), value: value.to_vec(), ..Default::default() };
+    pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) }
+}
+
+/// The revision in the response to a transaction that must succeed.
+pub(super) fn revision_of(response: Bytes) -> anyhow::Result<i64> {
+    let response = pb::TxnResponse::decode(response)?;
+    ensure!(response.succeeded, "a guard fails although no other client writes its key: {response:?}");
+    Ok(response.header.context("the response has no header")?.revision)
 }

@@ -9,11 +9,9 @@ use conclave_e2e::fill::key;
 use prost::Message as _;
 use tokio::task::JoinSet;
 
-use super::client::Client;
+use super::client::{self, Client, PUT, RANGE};
+use super::endpoint::Endpoint;
 use crate::compare::lines::{Load, Work, scattered};
-
-const RANGE: &str = "/etcdserverpb.KV/Range";
-const PUT: &str = "/etcdserverpb.KV/Put";
 
 /// The connections of a load to one ensemble.
 pub(crate) struct Clients {
@@ -26,10 +24,10 @@ impl Clients {
     ///
     /// # Errors
     /// A member does not serve.
-    pub(crate) async fn connect(load: Load, addresses: &[String]) -> anyhow::Result<Clients> {
+    pub(crate) async fn connect(load: Load, members: &[Endpoint]) -> anyhow::Result<Clients> {
         let mut clients = Vec::new();
         for number in 0..load.clients {
-            clients.push(Client::connect(&addresses[number % addresses.len()]).await?);
+            clients.push(Client::connect(&members[number % members.len()]).await?);
         }
         Ok(Clients { clients, load })
     }
@@ -44,7 +42,7 @@ impl Clients {
         let work = self.load.work;
         let value = Arc::new(match work {
             Work::Put { value } | Work::Create { value } | Work::Mixed { value } => vec![b'v'; value],
-            Work::Get { .. } => Vec::new(),
+            Work::Get { .. } | Work::Transaction { .. } => Vec::new(),
         });
         for (number, client) in self.clients.iter().enumerate() {
             for lane in 0..self.load.in_flight {
@@ -87,6 +85,10 @@ impl Lane {
         let (put, serializable) = match self.work {
             Work::Put { .. } => (Some(put(existing())), false),
             Work::Create { .. } => (Some(put(format!("new/{:04}/{:06}/{count:08}", self.round, self.number))), false),
+            Work::Transaction { puts } => {
+                let puts = (0..puts).map(|number| client::put(format!("/registry/batch/{number}").as_bytes(), b"x"));
+                return client.write_all(puts.collect()).await.map(drop);
+            }
             Work::Get { serializable } => (None, serializable),
             Work::Mixed { .. } => ((count % 10 == 9).then(|| put(existing())), false),
         };

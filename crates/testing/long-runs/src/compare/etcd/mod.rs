@@ -1,19 +1,32 @@
 //! Loads by etcd's protocol, and the real etcd.
 
 mod client;
+pub(crate) mod endpoint;
 pub(crate) mod load;
 pub(crate) mod peers;
 mod pipeline;
+pub(crate) mod resumed;
+pub(crate) mod setup;
 pub(crate) mod updates;
 pub(crate) mod watchers;
 
-/// Whether the member at this address is the leader.
-pub(crate) async fn leads(address: &str) -> anyhow::Result<bool> {
-    let status = etcd_client::Client::connect([address], None).await?.status().await?;
-    Ok(status.header().is_some_and(|header| header.member_id() == status.leader()))
+use conclave_e2e::etcd::wire::etcdserverpb as pb;
+use prost::Message as _;
+
+use self::client::Client;
+use self::endpoint::Endpoint;
+
+/// Whether this member is the leader.
+pub(crate) async fn leads(member: &Endpoint) -> anyhow::Result<bool> {
+    let status = status(member).await?;
+    Ok(status.header.is_some_and(|header| header.member_id == status.leader))
 }
 
-/// The term of the member at this address.
-pub(crate) async fn term(address: &str) -> anyhow::Result<u64> {
-    Ok(etcd_client::Client::connect([address], None).await?.status().await?.raft_term())
+pub(crate) async fn term(member: &Endpoint) -> anyhow::Result<u64> {
+    Ok(status(member).await?.raft_term)
+}
+
+async fn status(member: &Endpoint) -> anyhow::Result<pb::StatusResponse> {
+    let mut client = Client::connect(&member.for_root()).await?;
+    Ok(pb::StatusResponse::decode(client.call("/etcdserverpb.Maintenance/Status", &pb::StatusRequest {}).await?)?)
 }

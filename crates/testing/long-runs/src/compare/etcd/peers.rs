@@ -1,30 +1,39 @@
 //! Members of the real etcd, with its defaults.
 
 use std::process::Command;
-use std::time::Duration;
 
-use anyhow::Context as _;
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::Process;
 use conclave_e2e::relay::Relay;
-use etcd_client::Client;
 
+use super::endpoint::{Endpoint, Logins};
+use super::setup::until_serving;
 use crate::compare::lines::Cluster;
+use crate::compare::secure::SecureFiles;
+
+/// The options of a secure member, in a member's folder of `conclave config init`. The gateway would refuse logins by certificates.
+const TLS_OPTIONS: &str = "--cert-file member.pem --key-file member.key --client-cert-auth --trusted-ca-file etcd-ca.pem \
+    --peer-cert-file member.pem --peer-key-file member.key --peer-client-cert-auth --peer-trusted-ca-file members-ca.pem \
+    --enable-grpc-gateway=false";
 
 /// Members of etcd: the one that `CONCLAVE_ETCD` names, or Debian's. Stopped when dropped.
 pub(crate) struct Peers {
     /// The command of each member, and its process while it runs.
     processes: Vec<(Command, Option<Process>)>,
     pub(crate) addresses: Vec<String>,
+    pub(crate) logins: Option<Logins>,
     _folder: tempfile::TempDir,
+    _files: Option<SecureFiles>,
 }
 
 impl Peers {
     pub(crate) async fn start(
         folder: tempfile::TempDir,
-        Cluster { members, distance }: Cluster,
+        Cluster { members, distance, permissions }: Cluster,
     ) -> anyhow::Result<Peers> {
-        let url = |address: &String| format!("http://{address}");
+        let files = permissions.map(|_| SecureFiles::new()).transpose()?;
+        let scheme = if files.is_some() { "https" } else { "http" };
+        let url = |address: &String| format!("{scheme}://{address}");
         let (clients, peers): (Vec<_>, Vec<_>) =
             (0..members).map(|_| <(String, String)>::from(free_addresses::<2>())).unzip();
         let cluster: Vec<String> =
@@ -46,13 +55,18 @@ impl Peers {
             command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
             command.args(["--listen-peer-urls", &url(&listens), "--initial-advertise-peer-urls", &url(peer)]);
             command.args(["--initial-cluster", &cluster.join(",")]);
+            if let Some(files) = &files {
+                command.args(TLS_OPTIONS.split(' ')).current_dir(files.member(1));
+            }
             let process = Process::start("etcd", &mut command)?;
             processes.push((command, Some(process)));
         }
+
+        let logins = files.as_ref().map(SecureFiles::logins).transpose()?;
         for address in &clients {
-            serves(address).await?;
+            until_serving(&Endpoint::new(address, logins.clone())).await?;
         }
-        Ok(Peers { processes, addresses: clients, _folder: folder })
+        Ok(Peers { processes, addresses: clients, logins, _folder: folder, _files: files })
     }
 
     pub(crate) fn processes(&self) -> Vec<u32> {
@@ -67,21 +81,6 @@ impl Peers {
     pub(crate) async fn restart(&mut self, place: usize) -> anyhow::Result<()> {
         let (command, process) = &mut self.processes[place];
         *process = Some(Process::start("etcd", command)?);
-        serves(&self.addresses[place]).await
+        until_serving(&Endpoint::new(&self.addresses[place], self.logins.clone())).await
     }
-}
-
-/// Waits until this member of etcd answers.
-async fn serves(address: &str) -> anyhow::Result<()> {
-    let asked = async {
-        loop {
-            let answer = async { Client::connect([address], None).await?.get("ready", None).await };
-            if answer.await.is_ok() {
-                return;
-            }
-            // It says nothing when it is ready: it has to be asked again.
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(conclave_e2e::WAIT_TIMEOUT, asked).await.with_context(|| format!("{address} does not serve"))
 }

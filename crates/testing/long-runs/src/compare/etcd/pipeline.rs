@@ -10,10 +10,10 @@ use conclave_e2e::WAIT_TIMEOUT;
 use prost::Message;
 use prost::bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::client::{FRAME_BYTES, framed};
+use super::endpoint::{Endpoint, Socket};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_BYTES: usize = 9;
@@ -41,7 +41,7 @@ const LITERAL_WITH_INDEXING: u8 = 0x40;
 
 /// A connection. Each call has a tag, which comes back with its response. The calls in flight must fit half of the initial window.
 pub(super) struct Pipeline<T> {
-    socket: TcpStream,
+    socket: Box<dyn Socket>,
     /// The encoded headers of the next call.
     headers: Vec<u8>,
     next_stream: u32,
@@ -56,9 +56,9 @@ pub(super) struct Pipeline<T> {
 }
 
 impl<T> Pipeline<T> {
-    pub(super) async fn connect(address: &str, path: &str) -> anyhow::Result<Pipeline<T>> {
-        let socket = TcpStream::connect(address).await.with_context(|| format!("cannot connect to {address}"))?;
-        socket.set_nodelay(true)?;
+    pub(super) async fn connect(member: &Endpoint, path: &str) -> anyhow::Result<Pipeline<T>> {
+        let socket = member.connect().await?;
+        let address = member.address.as_str();
         let mut headers = STATIC_HEADERS.to_vec();
         for header in
             [[":path", path], [":authority", address], ["content-type", "application/grpc"], ["te", "trailers"]]
@@ -118,6 +118,7 @@ impl<T> Pipeline<T> {
         }
         if self.send_window >= 0 {
             self.socket.write_all(&self.output).await?;
+            self.socket.flush().await?;
             self.output.clear();
         }
         self.input.reserve(READ_BYTES);

@@ -18,22 +18,18 @@ use prost::bytes::Bytes;
 use test_kit::Random;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{interval_at, timeout};
 
-use super::client::{Answers, Client, framed};
+use super::client::{Answers, Client, TRANSACTION, WATCH, framed, put, revision_of};
+use super::endpoint::Endpoint;
 use super::pipeline::Pipeline;
+use crate::compare::lines::UpdateLoad;
 
-const TRANSACTION: &str = "/etcdserverpb.KV/Txn";
 const COMPACT: &str = "/etcdserverpb.KV/Compact";
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 const PREFIX: &str = "/registry/leases/kube-node-lease/";
 const PREFIX_END: &str = "/registry/leases/kube-node-lease0";
-const KEYS: usize = 100_000;
-const VALUE_BYTES: usize = 500;
 const CONNECTIONS: usize = 30;
-const IN_FLIGHT: usize = 32;
-const LANES: usize = CONNECTIONS * IN_FLIGHT;
 
 /// The revisions between two compactions, without which etcd would reach its quota. A period of time would give the slower server
 /// more compactions for each update.
@@ -49,24 +45,26 @@ pub(crate) struct Updates {
 
 impl Updates {
     /// Creates the keys, and opens the watches.
-    pub(crate) async fn open(addresses: &[String]) -> anyhow::Result<Updates> {
+    pub(crate) async fn open(members: &[Endpoint], load: UpdateLoad) -> anyhow::Result<Updates> {
         let mut writers = Vec::new();
-        for address in addresses.iter().cycle().take(CONNECTIONS) {
-            let mut client = Client::connect(address).await?;
+        for (number, member) in (0..).zip(members.iter().cycle().take(CONNECTIONS)) {
+            let mut client = Client::connect(member).await?;
             let mut lanes = Vec::new();
-            for lane in 0..IN_FLIGHT {
-                lanes.push(Lane::create(&mut client, writers.len() * IN_FLIGHT + lane).await?);
+            for lane in 0..load.in_flight {
+                lanes.push(Lane::create(&mut client, writers.len() * load.in_flight + lane, load).await?);
             }
-            writers.push(Writer { address: address.clone(), lanes });
+            let gap = load.per_second.map(|rate| Duration::from_secs(1) / rate);
+            let pace = gap.map(|gap| Pace { first: gap * number, interval: gap.mul_f64(CONNECTIONS as f64) });
+            writers.push(Writer { member: member.clone(), lanes, pace });
         }
         let mut updates = Updates { writers, watched: Vec::new(), listeners: JoinSet::new() };
-        for address in addresses {
-            updates.watch(address).await?;
+        for member in members {
+            updates.watch(member).await?;
         }
         Ok(updates)
     }
 
-    async fn watch(&mut self, address: &str) -> anyhow::Result<()> {
+    async fn watch(&mut self, member: &Endpoint) -> anyhow::Result<()> {
         let revision = self.revision();
         let create = pb::WatchCreateRequest {
             key: PREFIX.into(),
@@ -76,7 +74,7 @@ impl Updates {
             ..Default::default()
         };
         let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let mut client = Client::connect(address).await?;
+        let mut client = Client::connect(member).await?;
         let (mut asking, answers) = client.open(WATCH).await?;
         asking.send_data(framed(&create), false)?;
         let mut answers = answers.await?;
@@ -125,8 +123,17 @@ impl Updates {
 
 /// The lanes of one connection.
 struct Writer {
-    address: String,
+    member: Endpoint,
     lanes: Vec<Lane>,
+    /// `None`: each update follows the last one at once.
+    pace: Option<Pace>,
+}
+
+/// The times at which a writer sends. The writers take turns, so the updates arrive evenly.
+#[derive(Clone, Copy)]
+struct Pace {
+    first: Duration,
+    interval: Duration,
 }
 
 /// An update in flight, with the indexes of its lane and its key.
@@ -142,10 +149,18 @@ impl Writer {
         until: Instant,
         watched: Vec<watch::Receiver<i64>>,
     ) -> anyhow::Result<(Writer, Vec<Duration>)> {
+        let mut turns = self.pace.map(|pace| interval_at((Instant::now() + pace.first).into(), pace.interval));
+        let mut await_turn = async || {
+            if let Some(turns) = &mut turns {
+                turns.tick().await;
+            }
+        };
+
         // Each round connects again, because nothing would answer the server's pings in between.
-        let mut pipeline = Pipeline::connect(&self.address, TRANSACTION).await?;
+        let mut pipeline = Pipeline::connect(&self.member, TRANSACTION).await?;
         let mut took = Vec::new();
         for lane in 0..self.lanes.len() {
+            await_turn().await;
             self.send(&mut pipeline, lane);
         }
         while let Some((sent, response)) = pipeline.next().await? {
@@ -156,10 +171,11 @@ impl Writer {
             if written % COMPACTION_REVISIONS == 0 {
                 // The slowest watch still needs the later revisions. A physical compaction ends within this side's round.
                 let revision = watched.iter().map(|watched| *watched.borrow()).min().unwrap_or(written);
-                let mut client = Client::connect(&self.address).await?;
+                let mut client = Client::connect(&self.member.for_root()).await?;
                 client.call(COMPACT, &pb::CompactionRequest { revision, physical: true }).await?;
             }
             if now < until {
+                await_turn().await;
                 self.send(&mut pipeline, sent.lane);
             }
         }
@@ -182,12 +198,12 @@ struct Lane {
 
 impl Lane {
     /// Creates the keys of the lane with this number. They fit into etcd's limit of 128 puts in a transaction.
-    async fn create(client: &mut Client, number: usize) -> anyhow::Result<Lane> {
+    async fn create(client: &mut Client, number: usize, load: UpdateLoad) -> anyhow::Result<Lane> {
         let mut random = Random::new(number as u64);
-        let value = random.bytes(VALUE_BYTES);
-        let keys = (number..KEYS).step_by(LANES).map(|node| format!("{PREFIX}node-{node:06}").into_bytes());
-        let success = keys.clone().map(|key| put(&key, &value)).collect();
-        let revision = revision_of(client.call(TRANSACTION, &pb::TxnRequest { success, ..Default::default() }).await?)?;
+        let value = random.bytes(load.value_bytes);
+        let nodes = (number..load.keys).step_by(CONNECTIONS * load.in_flight);
+        let keys = nodes.map(|node| format!("{PREFIX}node-{node:06}").into_bytes());
+        let revision = client.write_all(keys.clone().map(|key| put(&key, &value)).collect()).await?;
         Ok(Lane { keys: keys.map(|key| (key, revision)).collect(), random, value })
     }
 
@@ -210,18 +226,6 @@ impl Lane {
         };
         (index, request)
     }
-}
-
-fn put(key: &[u8], value: &[u8]) -> pb::RequestOp {
-    let put = pb::PutRequest { key: key.to_vec(), value: value.to_vec(), ..Default::default() };
-    pb::RequestOp { request: Some(Request::RequestPut(put)) }
-}
-
-/// The revision in the response to a transaction that must succeed.
-fn revision_of(response: Bytes) -> anyhow::Result<i64> {
-    let response = pb::TxnResponse::decode(response)?;
-    ensure!(response.succeeded, "a guard fails although no other client writes its key: {response:?}");
-    Ok(response.header.context("the response has no header")?.revision)
 }
 
 /// The checked fields of etcd's message. The generated type would copy two keys and two values for each event.

@@ -9,12 +9,11 @@ use h2::SendStream;
 use prost::Message as _;
 use prost::bytes::Bytes;
 
-use super::client::{Answers, Client, framed};
+use super::client::{Answers, Client, PUT, WATCH, framed};
+use super::endpoint::Endpoint;
 use crate::compare::events::{Arrivals, Events};
 use crate::compare::lines::Watches;
 
-const WATCH: &str = "/etcdserverpb.Watch/Watch";
-const PUT: &str = "/etcdserverpb.KV/Put";
 const KEY: &[u8] = b"watched";
 
 /// Streams with watches of one key.
@@ -24,15 +23,15 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    /// Opens the watches and returns when all of them are there. The leader's address is the last one.
+    /// Opens the watches and returns when all of them are there. The leader is the last member.
     ///
     /// # Errors
     /// A watch is refused.
-    pub(crate) async fn open(addresses: &[String], wanted: Watches) -> anyhow::Result<Watchers> {
+    pub(crate) async fn open(members: &[Endpoint], wanted: Watches) -> anyhow::Result<Watchers> {
         let mut events = Events::new(wanted);
         let mut clients = Vec::new();
-        for address in addresses.iter().cycle().take(wanted.connections) {
-            clients.push(Client::connect(address).await?);
+        for member in members.iter().cycle().take(wanted.connections) {
+            clients.push(Client::connect(member).await?);
         }
         for number in 0..wanted.streams {
             let own = wanted.share(number, wanted.streams);
@@ -49,7 +48,7 @@ impl Watchers {
             }
             events.listen(|arrivals| listen(asking, answers, arrivals));
         }
-        let writer = &addresses[if wanted.is_lone { addresses.len() - 1 } else { 0 }];
+        let writer = &members[if wanted.is_lone { members.len() - 1 } else { 0 }];
         Ok(Watchers { writer: Client::connect(writer).await?, events })
     }
 
