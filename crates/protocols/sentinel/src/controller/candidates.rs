@@ -144,6 +144,8 @@ impl Controller {
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
         let age = self.now().saturating_sub(observed.process_since);
         let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
+        // Only the earlier leader knew when that outage began.
+        let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none();
 
         let defects = [
             (is_empty, "is empty"),
@@ -151,6 +153,7 @@ impl Controller {
             (was_absent && history != History::Current, "has missed a failover"),
             (replica.is_stale || (has_restarted && replica.is_lagging), "was away while the master ran"),
             (has_restarted && is_late, "was away at the end of the master's wait"),
+            (has_restarted && may_be_late, "has restarted, and an earlier leader saw the master stop"),
         ];
         let flaws = [
             (priority == 0, "has priority 0"),

@@ -263,8 +263,8 @@ fn after_power_cut() -> World {
     world.run(milliseconds(100));
     world.kill(2);
     world.kill(0);
-    world.run(seconds(20));
     world.leaders.clear();
+    world.run(seconds(20));
     world.elect();
     world
 }

@@ -2,7 +2,8 @@
 //!
 //! A story fails in these cases:
 //!
-//! - Conclave loses more acknowledged writes than Sentinel. [`Outcome::Destroyed`] and [`Outcome::WaitedInVain`] are the exceptions.
+//! - Conclave loses more acknowledged writes than Sentinel. [`Outcome::Destroyed`], [`Outcome::WaitedInVain`] and [`Outcome::Diverged`]
+//!   are the exceptions.
 //! - Conclave's set needs a person: after `failover-timeout`, it takes no write or lacks a replica, and Sentinel's does not.
 //! - Two servers take writes at the end.
 //!
@@ -29,7 +30,7 @@ use std::io::Write as _;
 
 use self::search::{PACE, Tally};
 use self::side::Pace;
-use self::trial::Outcome::{self, KeptMore, KeptTheSame, WaitedInVain};
+use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, WaitedInVain};
 use self::trial::{Finding, Trial};
 
 fn number(name: &str, default: usize) -> usize {
@@ -59,7 +60,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 24] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 28] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -102,6 +103,13 @@ const KNOWN_DEFECTS: [(&str, Outcome); 24] = [
     // An outdated former master runs alone for a while.
     ("aof aof: kill 0, long wait, write, kill 1, start 0, long wait, start 1", KeptMore),
     ("aof aof scripts: kill 0, long wait, write, kill 1, start 0, long wait, start 1", KeptMore),
+    // Before a leader sees its restart, the master has taken more writes than it has lost.
+    ("rdb none: lose quorum, stop 0, start 0 older, write, delete, regain quorum", KeptTheSame),
+    ("rdb aof ttls scripts: lose quorum, kill 0, start 0, write, write, regain quorum", KeptTheSame),
+    // The same, but the replica has more bytes, in keys that have expired since.
+    ("rdb aof ttls scripts: expire, new leader, lose quorum, kill 0, start 0, write, write, regain quorum", Diverged),
+    // A new leader cannot tell that the only replica has started late.
+    ("aof none: kill 1, kill 0, long wait, start 1 older, new leader, long wait, start 0", KeptTheSame),
 ];
 
 #[test]

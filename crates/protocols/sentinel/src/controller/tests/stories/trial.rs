@@ -29,6 +29,8 @@ pub(super) enum Outcome {
     Destroyed,
     /// Sentinel had promoted a replica while Conclave still waited. Then the master returned with a worse disk, and nothing showed that.
     WaitedInVain,
+    /// Without a quorum, a master returned with less data and took writes. So either choice loses some, and offsets count only bytes.
+    Diverged,
 }
 
 #[derive(Clone)]
@@ -45,6 +47,8 @@ pub(super) struct Trial {
     common_master: usize,
     /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
     lost_in_wait: Vec<u64>,
+    /// The writes that a master has taken without a quorum, while it lacked earlier ones.
+    diverged: Vec<u64>,
 }
 
 impl Trial {
@@ -60,6 +64,7 @@ impl Trial {
             erased: Vec::new(),
             common_master: 0,
             lost_in_wait: Vec::new(),
+            diverged: Vec::new(),
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -67,7 +72,11 @@ impl Trial {
 
     pub(super) fn take(&mut self, event: Event) {
         self.story.events.push(event);
+        let is_diverging = !self.story.has_quorum() && !self.conclave.lost().is_empty();
+        let earlier = self.conclave.acknowledged.clone();
         self.conclave.take(event);
+        self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
+
         // Without a quorum, no coordinator can keep a replica from copying its restarted master.
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
         self.erased.extend(erased.filter(|_| self.story.has_quorum()));
@@ -165,6 +174,11 @@ impl Trial {
                 Ok(Outcome::Destroyed)
             }
             Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
+            Ordering::Greater
+                if !lost_by_sentinel.is_empty() && lost.iter().all(|write| self.diverged.contains(write)) =>
+            {
+                Ok(Outcome::Diverged)
+            }
             Ordering::Greater => Err(Finding::KeepsLess),
         }
     }
