@@ -8,7 +8,7 @@ use conclave_e2e::etcd::wire::etcdserverpb::watch_request::RequestUnion;
 use prost::Message as _;
 use tokio::task::JoinSet;
 
-use super::client::{Client, WATCH, framed, put};
+use super::client::{Client, RANGE, WATCH, framed, put};
 use super::endpoint::Endpoint;
 use crate::compare::lines::Resumption;
 
@@ -38,7 +38,10 @@ impl Resumed {
             if wanted.has_event {
                 writer.write_all(vec![put(&watched_key(number, 0), b"")]).await?;
             }
-            clients.push(Client::connect(member).await?);
+            // A member closes a connection whose first request is late, and the other side may prepare for long.
+            let mut client = Client::connect(member).await?;
+            client.call(RANGE, &pb::RangeRequest { key: watched_key(number, 0), ..Default::default() }).await?;
+            clients.push(client);
         }
         Ok(Resumed { clients, wanted, start_revision })
     }
