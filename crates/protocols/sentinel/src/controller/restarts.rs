@@ -55,16 +55,11 @@ impl Controller {
 /// Whether a restarted master has provably less data than the candidate.
 fn has_less(master: &Info, candidate: &Candidate<'_>) -> bool {
     let replica = candidate.info;
-    // A replacement erases the writes that the master has taken since its start, so they must not outweigh the missing ones.
+    // A replacement erases the writes that the master has taken since its start, so they count too.
     let gained = if master.is_master() { master.offset.saturating_sub(master.previous_offset) } else { 0 };
-    let lacks_more = |end: u64, reached: u64| end < reached && gained <= reached - end;
     if let Some(offset) = master.offset_in(&replica.replication_id) {
-        let is_one_history = replica.replication_id == master.replication_id;
-        return if is_one_history {
-            offset < replica.reached_offset()
-        } else {
-            lacks_more(offset, replica.reached_offset())
-        };
+        let gained = if replica.replication_id == master.replication_id { 0 } else { gained };
+        return offset.saturating_add(gained) < replica.reached_offset();
     }
 
     match master.loaded {
@@ -77,7 +72,7 @@ fn has_less(master: &Info, candidate: &Candidate<'_>) -> bool {
             };
             let is_current = candidate.history == History::Current;
             let reached = if is_current { Some(replica.reached_offset()) } else { replica.offset_in(id) };
-            reached.is_some_and(|reached| lacks_more(end, reached))
+            reached.is_some_and(|reached| end.saturating_add(gained) < reached)
         }
         Loaded::Nothing => replica.has_keys(),
         // It holds no offset, and keys may have been deleted.
