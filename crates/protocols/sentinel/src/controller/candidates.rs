@@ -140,7 +140,9 @@ impl Controller {
         let is_empty = has_restarted && !info.has_keys();
         // Only a broken link tells Sentinel that. A restarted master may have even less.
         let is_stale = replica.is_stale && matches!(link, Some(Link::DownFor(_))) && reason != Reason::Restarted;
-        let was_absent = replica.is_former_master || (replica.needs_repoint && has_restarted);
+        // After its restart, it may have linked to the former master.
+        let was_absent =
+            replica.is_former_master || (replica.needs_repoint && (has_restarted || history == History::Unknown));
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
         let age = self.now().saturating_sub(observed.process_since);
         let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
@@ -213,7 +215,10 @@ impl Controller {
         let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp;
         let may_hold_data = !has_copied && (info.has_keys() || topology.replication_id.is_empty());
         let is_of_set = topology.contains(&upstream.master) || info.is_detached();
-        of(&info.replication_id).or((may_hold_data && is_of_set).then_some(History::Unknown))
+        // The row misses the ID of a promotion that was given up, and that of a master which ran while no leader watched.
+        let has_gone_on = reason != Reason::Restarted && info.follows(&topology.master.address);
+        let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id).filter(|_| has_gone_on));
+        known.or((may_hold_data && is_of_set).then_some(History::Unknown))
     }
 }
 

@@ -16,7 +16,7 @@ use super::observed::{Done, Observed, Sample};
 use super::quorum::Quorum;
 use super::sentinels::Sentinels;
 use super::{
-    Action, Address, Change, Command, Info, Input, Options, Output, Record, Reply, Server, Topology, Turn, lag,
+    Action, Address, Change, Command, Info, Input, Link, Options, Output, Record, Reply, Server, Topology, Turn, lag,
 };
 
 /// The wait before a server gets a command again that it has rejected.
@@ -178,6 +178,12 @@ impl Controller {
                 observed.deviation = None;
                 observed.promoted_in = None;
                 observed.progress = lag::Progress::default();
+            }
+        } else if !self.topology.master.run_id.is_empty() && self.topology.master.run_id != topology.master.run_id {
+            // A replica that has no link of its own process when the master returns is behind until it reaches that master.
+            let was_linked = |info: &Info| info.upstream.as_ref().is_none_or(|upstream| upstream.link != Link::NeverUp);
+            for observed in self.servers.values_mut().filter(|observed| !observed.info().is_some_and(was_linked)) {
+                observed.progress = lag::Progress { goal: None, is_lagging: Some(true) };
             }
         }
         self.topology = topology;

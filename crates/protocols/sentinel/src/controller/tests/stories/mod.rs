@@ -2,8 +2,7 @@
 //!
 //! A story fails in these cases:
 //!
-//! - Conclave loses more acknowledged writes than Sentinel. [`Outcome::Destroyed`], [`Outcome::WaitedInVain`] and [`Outcome::Diverged`]
-//!   are the exceptions.
+//! - Conclave loses more acknowledged writes than Sentinel. The variants of [`Outcome`] from [`Outcome::Destroyed`] on are the exceptions.
 //! - Conclave's set needs a person: after `failover-timeout`, it takes no write or lacks a replica, and Sentinel's does not.
 //! - Two servers take writes at the end.
 //!
@@ -30,7 +29,7 @@ use std::io::Write as _;
 
 use self::search::{PACE, Tally};
 use self::side::Pace;
-use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, WaitedInVain};
+use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, LostByBoth, NotRepointed, WaitedInVain};
 use self::trial::{Finding, Trial};
 
 fn number(name: &str, default: usize) -> usize {
@@ -60,7 +59,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 28] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 37] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -110,6 +109,22 @@ const KNOWN_DEFECTS: [(&str, Outcome); 28] = [
     ("rdb aof ttls scripts: expire, new leader, lose quorum, kill 0, start 0, write, write, regain quorum", Diverged),
     // A new leader cannot tell that the only replica has started late.
     ("aof none: kill 1, kill 0, long wait, start 1 older, new leader, long wait, start 0", KeptTheSame),
+    // A replica that has missed a failover links to the former master.
+    ("rdb rdb rdb: kill 0, kill 1, long wait, stop 2, long wait, start 0, start 1, start 2", KeptTheSame),
+    // The master restarts, takes a write and stops again while no leader watches.
+    ("rdb aof none scripts: lose quorum, stop 0, cut 2, start 0, write, stop 0, regain quorum, long wait", KeptTheSame),
+    // The master runs only for a moment between two outages, and a replica with an old disk misses that.
+    ("rdb rdb ttls min-replicas: stop 1, stop 0, long wait, start 0, stop 0, start 1 older, long wait", KeptTheSame),
+    ("rdb aof: stop 0, kill 1, long wait, start 1 older, start 0, stop 0, long wait", KeptTheSame),
+    (
+        "aof rdb rdb ttls: kill 1, kill 0, start 1 older, short wait, short wait, start 0, kill 0, long wait",
+        KeptTheSame,
+    ),
+    // One story for each further exception.
+    ("aof rdb rdb min-replicas: kill 0, kill 2, start 0 empty, start 2, write, stop 2, kill 1", KeptTheSame),
+    ("none rdb none ttls: kill 0, new leader, stop 1, start 1, kill 2, long wait, start 2 older, kill 1", WaitedInVain),
+    ("aof none: kill 0, long wait, lose quorum, start 0 empty, long wait, kill 1", NotRepointed),
+    ("aof none none min-replicas: kill 0, cut 1, start 0 older, long wait, kill 0", LostByBoth),
 ];
 
 #[test]

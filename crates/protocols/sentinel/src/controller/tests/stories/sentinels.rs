@@ -31,6 +31,8 @@ pub(super) struct Sentinels {
     /// Since this time, at least two Sentinels run.
     quorum_since: Option<Duration>,
     next_attempt: Duration,
+    /// The servers that one Sentinel has repointed while there was no quorum.
+    pub(super) repointed_alone: Vec<usize>,
 }
 
 /// The Sentinels' record of one server. A failover clears all of them.
@@ -46,7 +48,16 @@ struct Instance {
 impl Sentinels {
     pub(super) fn new(servers: Vec<Model>, master: usize, pace: Pace, now: Duration) -> Sentinels {
         let instances = vec![Instance::default(); servers.len() - 1];
-        Sentinels { servers, instances, master, pace, now, quorum_since: Some(now), next_attempt: now }
+        Sentinels {
+            servers,
+            instances,
+            master,
+            pace,
+            now,
+            quorum_since: Some(now),
+            next_attempt: now,
+            repointed_alone: Vec::new(),
+        }
     }
 
     fn observe(&mut self) {
@@ -95,6 +106,7 @@ impl Sentinels {
             let is_due = |since: Duration| self.now >= since + wait + self.pace.sentinel_delay;
             if is_writable(&self.servers[self.master]) && self.instances[index].wrong_since.is_some_and(is_due) {
                 self.repoint(index);
+                self.repointed_alone.extend(self.quorum_since.is_none().then_some(index));
             }
         }
     }

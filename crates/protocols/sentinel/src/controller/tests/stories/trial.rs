@@ -7,7 +7,7 @@ use std::mem::take;
 use super::super::server::{Model, address};
 use super::super::world::World;
 use super::sentinels::Sentinels;
-use super::side::{Coordinator as _, Pace, Side, conclave, is_writable};
+use super::side::{Coordinator as _, Pace, Side, conclave, is_writable, keys};
 use super::story::{Event, Story};
 
 /// A broken rule.
@@ -31,6 +31,11 @@ pub(super) enum Outcome {
     WaitedInVain,
     /// Without a quorum, a master returned with less data and took writes. So either choice loses some, and offsets count only bytes.
     Diverged,
+    /// Without a quorum, one Sentinel still repoints a server, and a member does not. Conclave then had to promote that server.
+    NotRepointed,
+    /// Both sides had kept a master that lacked these writes, and nothing showed that. Sentinel got them back by a later failover,
+    /// because it compares offsets of different histories.
+    LostByBoth,
 }
 
 #[derive(Clone)]
@@ -49,6 +54,8 @@ pub(super) struct Trial {
     lost_in_wait: Vec<u64>,
     /// The writes that a master has taken without a quorum, while it lacked earlier ones.
     diverged: Vec<u64>,
+    /// The writes that the running master of both sides lacked after a long wait.
+    lost_by_both: Vec<u64>,
 }
 
 impl Trial {
@@ -65,6 +72,7 @@ impl Trial {
             common_master: 0,
             lost_in_wait: Vec::new(),
             diverged: Vec::new(),
+            lost_by_both: Vec::new(),
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -74,6 +82,8 @@ impl Trial {
         self.story.events.push(event);
         let is_diverging = !self.story.has_quorum() && !self.conclave.lost().is_empty();
         let earlier = self.conclave.acknowledged.clone();
+        let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
+        let [own, other] = masters(self);
         self.conclave.take(event);
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
 
@@ -81,8 +91,6 @@ impl Trial {
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
         self.erased.extend(erased.filter(|_| self.story.has_quorum()));
 
-        let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
-        let [own, other] = masters(self);
         if own == self.common_master && own != other && matches!(event, Event::Start(index, _) if index == own) {
             self.lost_in_wait = self.conclave.lost();
         }
@@ -92,6 +100,10 @@ impl Trial {
         let [own, other] = masters(self);
         if own == other {
             self.common_master = own;
+        }
+        if own == other && event == Event::LongWait && self.conclave.master().and(self.sentinel.master()).is_some() {
+            let lost_by_sentinel = self.sentinel.lost();
+            self.lost_by_both.extend(self.conclave.lost().into_iter().filter(|write| lost_by_sentinel.contains(write)));
         }
     }
 
@@ -166,10 +178,15 @@ impl Trial {
         let lost_by_sentinel = self.sentinel.lost();
         let erased = lost.iter().filter(|write| self.erased.contains(write)).count();
         let unexcused = lost.iter().filter(|write| !self.lost_in_wait.contains(write)).count();
+        let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
+        let master = self.conclave.coordinator.master();
+        let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
             Ordering::Less => Ok(Outcome::KeptMore),
             Ordering::Equal if self.has_kept_more => Ok(Outcome::KeptMore),
             Ordering::Equal => Ok(Outcome::KeptTheSame),
+            // With `min-replicas-to-write`, Sentinel's set may have refused a write that the same fault would have taken.
+            Ordering::Greater if !lost_by_sentinel.is_empty() && has_same_keys => Ok(Outcome::KeptTheSame),
             Ordering::Greater if !lost_by_sentinel.is_empty() && erased <= lost_by_sentinel.len() => {
                 Ok(Outcome::Destroyed)
             }
@@ -179,6 +196,10 @@ impl Trial {
             {
                 Ok(Outcome::Diverged)
             }
+            Ordering::Greater if self.sentinel.coordinator.repointed_alone.contains(&master) => {
+                Ok(Outcome::NotRepointed)
+            }
+            Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
             Ordering::Greater => Err(Finding::KeepsLess),
         }
     }
