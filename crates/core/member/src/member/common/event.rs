@@ -260,7 +260,7 @@ pub enum Event {
     },
     /// The result of [`Job::run`].
     JobDone(Box<JobResult>),
-    /// Requests a leadership transfer to a successor that Raft chooses, if this member leads.
+    /// The member is about to stop. If it leads, it transfers the leadership to a successor that Raft chooses.
     Resign,
     /// Flips one bit in a row of the state, so that tests can check the detection.
     #[cfg(debug_assertions)]

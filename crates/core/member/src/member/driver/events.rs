@@ -85,6 +85,7 @@ impl Member {
             Event::NextJoinRequest { tag } => self.next_join_request(tag),
             Event::JoinAnswered { reason } => self.cluster.joining.join_answered(environment, consensus, &reason),
             Event::Resign => {
+                environment.diary.begin_shutdown();
                 consensus.transfer_leadership(None);
             }
             #[cfg(debug_assertions)]

@@ -290,7 +290,7 @@ impl MembershipState {
             return;
         }
         environment.status_due = true;
-        environment.diary.rename(self.roster.names());
+        environment.diary.set_members(self.newest.members(), self.roster.names());
         environment.effects.peers = Some(self.peers(environment, set_aside_id));
     }
 

@@ -22,11 +22,6 @@ impl Names {
         }
     }
 
-    /// All members that are named.
-    pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
-        self.0.keys().copied()
-    }
-
     pub(super) fn of(&self, id: NodeId) -> String {
         self.0.get(&id).cloned().unwrap_or_else(|| format!("member {}", id.0))
     }

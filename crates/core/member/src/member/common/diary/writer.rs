@@ -9,7 +9,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft::{Cause, NodeId, SoftState, Ticket, Trigger};
+use raft::{Cause, NodeId, SoftState, Ticket, TransferCause, Trigger};
 
 use super::gauges::{Disk, RoundTrips};
 use super::sampling::DiarySampler;
@@ -31,6 +31,9 @@ const STORM_SPAN: u64 = 1_000 * MILLISECOND;
 pub(in crate::member) struct DiaryWriter {
     own: NodeId,
     names: Names,
+    /// The IDs of the members. `names` also has the member that the last change removed.
+    members: BTreeSet<NodeId>,
+    is_shutting_down: bool,
     now: Now,
     term: u64,
     role: raft::Role,
@@ -69,7 +72,9 @@ impl DiaryWriter {
     ) -> DiaryWriter {
         DiaryWriter {
             own,
+            members: names.keys().copied().collect(),
             names: Names::new(names),
+            is_shutting_down: false,
             now,
             term: 0,
             role: raft::Role::Follower,
@@ -92,9 +97,25 @@ impl DiaryWriter {
         }
     }
 
-    /// Updates the names of the members.
-    pub(in crate::member) fn rename(&mut self, names: BTreeMap<NodeId, String>) {
+    /// Updates the members and their names.
+    pub(in crate::member) fn set_members(&mut self, members: BTreeSet<NodeId>, names: BTreeMap<NodeId, String>) {
+        if !members.is_empty() {
+            self.members = members;
+        }
         self.names.learn(names);
+    }
+
+    /// Notes that the member's shutdown has begun, which is the cause of its further transfers.
+    pub(in crate::member) fn begin_shutdown(&mut self) {
+        self.is_shutting_down = true;
+    }
+
+    fn transfer_reason(&self, cause: TransferCause) -> &'static str {
+        if self.is_shutting_down && cause == TransferCause::Asked {
+            "the old leader shuts down"
+        } else {
+            transfer(cause)
+        }
     }
 
     /// Starts a turn. Records a pause if the turn begins long after its `deadline`.
@@ -247,7 +268,7 @@ impl DiaryWriter {
     }
 
     fn peers(&self) -> BTreeMap<String, PeerFacts> {
-        let others = self.names.ids().filter(|&id| id != self.own);
+        let others = self.members.iter().copied().filter(|&id| id != self.own);
         let facts = others.map(|id| {
             let facts = PeerFacts {
                 connected: self.connected.contains(&id),
@@ -292,7 +313,7 @@ impl DiaryWriter {
             }
             Cause::ReplicationStalled => "its entries reach no quorum".into(),
             Cause::HandedOver { to, why } => {
-                format!("transferred leadership to {}: {}", self.name(*to), transfer(*why))
+                format!("transferred leadership to {}: {}", self.name(*to), self.transfer_reason(*why))
             }
             Cause::Removed => "removed from the ensemble".into(),
             Cause::PreVoteFailed => "lost the pre-vote".into(),

@@ -124,7 +124,7 @@ fn a_leader_that_is_to_stop_hands_over_first() {
     assert_ne!(ensemble.leader(), leader, "the transfer waits for no timer");
     let successor = ensemble.leader().0;
     let diary_lines = ensemble.diary_lines(leader, DiaryKind::Transfer);
-    assert_eq!(diary_lines, [format!("transfers leadership to m{successor}: requested")]);
+    assert_eq!(diary_lines, [format!("transfers leadership to m{successor}: the old leader shuts down")]);
     assert_eq!(ensemble.diary_lines(leader, DiaryKind::TransferFailed), [""; 0]);
 }
 

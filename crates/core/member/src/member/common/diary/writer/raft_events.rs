@@ -5,7 +5,7 @@ use raft::{Cause, ElectionKind, Index, NodeId, RaftEvent, SoftState, TallyEnd, T
 use super::{DiaryWriter, is_election_kind, role_of};
 use crate::DiaryKind;
 use crate::diary::{DiaryCause, Facts};
-use crate::member::common::diary::text::{describe_log_id, election_kind, tally_end, transfer};
+use crate::member::common::diary::text::{describe_log_id, election_kind, tally_end};
 
 impl DiaryWriter {
     /// Records an event of Raft.
@@ -29,16 +29,17 @@ impl DiaryWriter {
                 self.connection_lost(*leader, format!("lost the connection to the leader {}", self.name(*leader)));
             }
             RaftEvent::TransferStarted { to, why } => {
-                let text = format!("transfers leadership to {}: {}", self.name(*to), transfer(*why));
+                let text = format!("transfers leadership to {}: {}", self.name(*to), self.transfer_reason(*why));
                 let peer = Some(self.name(*to));
-                let because = Some(transfer(*why).to_owned());
+                let because = Some(self.transfer_reason(*why).to_owned());
                 let cause = Some(transfer_cause(*why));
                 self.write(DiaryKind::Transfer, text, Facts { because, cause, peer, ..Facts::default() });
             }
             RaftEvent::TransferFailed { to, why, because } => {
                 let to_name = self.name(*to);
                 let because = self.names.refusal(*because);
-                let text = format!("leadership transfer to {to_name} failed ({}): {because}", transfer(*why));
+                let text =
+                    format!("leadership transfer to {to_name} failed ({}): {because}", self.transfer_reason(*why));
                 let facts = Facts { peer: Some(to_name), because: Some(because), ..Facts::default() };
                 self.write(DiaryKind::TransferFailed, text, facts);
             }
@@ -137,9 +138,10 @@ impl DiaryWriter {
             (_, Some(leader)) => {
                 let follows = format!("follows {} in term {term}", self.name(leader));
                 match soft_state.cause {
-                    Cause::HandedOver { why, .. } => {
-                        (DiaryKind::Follower, format!("{follows} after a leadership transfer: {}", transfer(why)))
-                    }
+                    Cause::HandedOver { why, .. } => (
+                        DiaryKind::Follower,
+                        format!("{follows} after a leadership transfer: {}", self.transfer_reason(why)),
+                    ),
                     _ => (DiaryKind::Follower, follows),
                 }
             }

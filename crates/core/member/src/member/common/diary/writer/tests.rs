@@ -415,3 +415,11 @@ fn a_diary_begins_with_the_start_even_if_peers_were_quicker() {
     let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
     assert_eq!(texts, ["started as a follower in term 5; its log is empty", "is connected to m2"]);
 }
+
+#[test]
+fn a_removed_member_keeps_its_name_and_is_no_peer() {
+    let mut diary = diary();
+    diary.set_members([M1, M3].into(), [M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into());
+    assert_eq!(diary.name(M2), "m2");
+    assert_eq!(Vec::from_iter(diary.peers().into_keys()), ["m3"]);
+}
