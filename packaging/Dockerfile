@@ -1,11 +1,12 @@
-# An image with one member. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave .
-# The member reads /etc/conclave/conclave.toml. Its data belongs into /var/lib/conclave, or into a folder that user 10001 owns.
+# The image. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave .
+# It runs one member with the mounted /etc/conclave/conclave.toml, or a test cluster if CONCLAVE_DEV_HOST is set: see compose.yaml.
+# Its data belongs into /var/lib/conclave, or into a folder that user 10001 owns.
 # `cargo xtask package image` needs no Docker. It takes ENV, USER, VOLUME, EXPOSE, ENTRYPOINT and CMD from the last stage.
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /conclave
 COPY . .
-RUN cargo xtask package static
+RUN cargo xtask package static --without-training
 
 FROM debian:bookworm-slim
 RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
@@ -14,10 +15,11 @@ COPY --from=build /conclave/LICENSE /conclave/target/package/THIRD-PARTY-LICENSE
 # The CAs of S3 servers.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 ENV CONCLAVE_CONFIG=/etc/conclave/conclave.toml
+ENV CONCLAVE_DEV_DATA=/var/lib/conclave/dev
 USER 10001
 VOLUME /var/lib/conclave
 # etcd, ZooKeeper, Kafka, RocketMQ, Nacos (HTTP and gRPC), Eureka, Sentinel, Redis locks, the other members, the admin address.
 EXPOSE 2379 2181 9093 9876 8848 9848 8761 26379 6379 7271 7281
-HEALTHCHECK --start-period=30s CMD ["conclave", "health", "--alive", "--config", "/etc/conclave/conclave.toml"]
+HEALTHCHECK --interval=5s --start-period=30s CMD ["conclave", "container", "health"]
 ENTRYPOINT ["conclave"]
-CMD ["serve", "--config", "/etc/conclave/conclave.toml"]
+CMD ["container"]

@@ -7,46 +7,66 @@ use admin::Report;
 use admin::client::{Credentials, get_json};
 use admin::source::{Source, of_report};
 use anyhow::{Context as _, bail};
-use settings::translation::{Address, LOOPBACK_HOST};
+use settings::translation::{Address, LOOPBACK_HOST, host_of};
 
 use crate::config::{self, ADMIN, Configuration};
+use crate::{config_variable, dev};
 
-/// The default folder of `conclave dev`.
-const DEV_FOLDER: &str = "conclave-data";
+const ADMIN_VARIABLE: &str = "CONCLAVE_ADMIN";
 
 // The options of every command that asks members. A description here would replace that of the command.
 #[derive(clap::Args)]
 pub(crate) struct Cluster {
-    /// Admin address of a member (repeatable). The other members are found through it
-    #[arg(long, value_name = "HOST:PORT", global = true)]
+    /// Admin address of a member, or several. The other members are found through it [default: CONCLAVE_ADMIN]
+    #[arg(long, value_name = "HOST[:PORT]", global = true)]
     admin: Vec<String>,
-    /// Configuration file of a member. Its certificate proves the role operator, unless there are --credentials [default: the
-    /// environment variable CONCLAVE_CONFIG, without --admin and --data]
+    /// Configuration file of a member. Its certificate proves the role operator, unless there are --credentials [default:
+    /// CONCLAVE_CONFIG, or /etc/conclave/conclave.toml]
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) config: Option<PathBuf>,
-    /// File with the line `user:password` of an operator or reader [default: the environment variable CONCLAVE_CREDENTIALS]
+    /// File with the line `user:password` of an operator or reader [default: CONCLAVE_CREDENTIALS]
     #[arg(long, value_name = "FILE", global = true)]
     credentials: Option<PathBuf>,
     /// CA file (PEM) of the members' certificates, so that the password is sent by TLS [default: CONCLAVE_ADMIN_CA, or that of --config]
     #[arg(long, value_name = "FILE", global = true)]
     admin_ca: Option<PathBuf>,
-    /// Folder of `conclave dev` [default: conclave-data, without --admin and --config]
+    /// Folder of `conclave dev` [default: CONCLAVE_DEV_DATA, or conclave-data]
     #[arg(long, value_name = "DIR", global = true)]
     data: Option<PathBuf>,
 }
 
+/// An option that names the cluster turns all defaults off. Otherwise the first of these counts: `CONCLAVE_ADMIN`, `CONCLAVE_CONFIG`,
+/// the folder of `conclave dev`, and the package's file.
 impl Cluster {
-    /// The file of `--config`, or that of `CONCLAVE_CONFIG` if no option names a cluster. An image sets the variable also for
-    /// `conclave dev`, without the file.
+    fn is_named(&self) -> bool {
+        !self.admin.is_empty() || self.config.is_some() || self.data.is_some()
+    }
+
+    /// The addresses of `--admin` or of its variable. A host without a port has the standard one.
+    pub(crate) fn addresses(&self) -> anyhow::Result<Vec<String>> {
+        let inherited = variable(ADMIN_VARIABLE).filter(|_| !self.is_named()).map(|text| text.display().to_string());
+        let listed = self.admin.iter().chain(&inherited).flat_map(|list| list.split(',')).map(str::trim);
+        listed.map(admin_address).collect()
+    }
+
+    /// The configuration file. An image sets its variable also for `conclave dev`, without the file.
     pub(crate) fn config(&self) -> Option<&Path> {
-        let is_named = !self.admin.is_empty() || self.data.is_some();
-        let inherited = crate::config_variable::file().filter(|file| !is_named && (file.exists() || !has_dev_folder()));
-        self.config.as_deref().or(inherited)
+        if self.is_named() || variable(ADMIN_VARIABLE).is_some() {
+            return self.config.as_deref();
+        }
+        let has_dev_folder = has_dev_folder();
+        let inherited = config_variable::file().filter(|file| file.exists() || !has_dev_folder);
+        inherited.or_else(|| config_variable::package_file().filter(|_| !has_dev_folder))
+    }
+
+    fn dev_folder(&self) -> Option<PathBuf> {
+        let is_default = !self.is_named() && variable(ADMIN_VARIABLE).is_none() && self.config().is_none();
+        self.data.clone().or_else(|| (is_default && has_dev_folder()).then(dev::default_folder))
     }
 
     /// All members that the arguments lead to.
     pub(crate) async fn find(&self) -> anyhow::Result<Vec<Source>> {
-        find(&self.admin, self.config(), self.data.as_deref()).await
+        find(&self.addresses()?, self.config(), self.dev_folder().as_deref()).await
     }
 
     /// The same with the member on this machine first, which may take orders only from here. `--admin` counts too: an address that
@@ -75,12 +95,20 @@ impl Cluster {
     }
 
     fn account_file(&self) -> Option<PathBuf> {
-        self.credentials.clone().or_else(|| variable("CONCLAVE_CREDENTIALS"))
+        let of_dev = || self.dev_folder().map(|folder| folder.join(dev::CREDENTIALS)).filter(|file| file.exists());
+        self.credentials.clone().or_else(|| variable("CONCLAVE_CREDENTIALS")).or_else(of_dev)
     }
 }
 
 fn has_dev_folder() -> bool {
-    Path::new(DEV_FOLDER).join("m1.toml").exists()
+    dev::default_folder().join("m1.toml").exists()
+}
+
+fn admin_address(typed: &str) -> anyhow::Result<String> {
+    let standard = config::ports().find(|port| port.name == ADMIN).expect("it is one of the ports").standard();
+    let address = host_of(typed).map_or_else(|| typed.to_owned(), |host| Address::on(&host, standard).to_string());
+    settings::check_address(&address).map_err(|problem| anyhow::anyhow!("--admin {typed} {problem}"))?;
+    Ok(address)
 }
 
 /// The account of `CONCLAVE_CREDENTIALS`, for a member that has no certificate.
@@ -90,7 +118,7 @@ pub(crate) fn account_of_environment() -> anyhow::Result<Option<Credentials>> {
 }
 
 /// The account in a file. `source` is the option or the variable that names the file.
-fn account(source: &'static str, file: &Path, authority: Option<PathBuf>) -> anyhow::Result<Credentials> {
+pub(crate) fn account(source: &'static str, file: &Path, authority: Option<PathBuf>) -> anyhow::Result<Credentials> {
     let lines = settings::users::read(source, file)?;
     let [line] = &lines[..] else {
         bail!("{source} {} has {} users: it needs one line `user:password`", file.display(), lines.len());
@@ -105,12 +133,14 @@ fn variable(name: &str) -> Option<PathBuf> {
 
 /// All members that the arguments lead to.
 async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> anyhow::Result<Vec<Source>> {
-    for address in admin {
-        if address.contains(',') {
-            bail!("--admin {address} has several addresses: repeat --admin for each");
-        }
-        settings::check_address(address).map_err(|problem| anyhow::anyhow!("--admin {address} {problem}"))?;
+    if admin.is_empty() && config.is_none() && data.is_none() {
+        bail!(
+            "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no {}/ here, and no {})",
+            dev::default_folder().display(),
+            config_variable::PACKAGE_FILE
+        );
     }
+
     let mut sources = Vec::new();
     // Addresses in the list of members, each with another one of the same member.
     let mut further: Vec<(String, String)> = Vec::new();
@@ -120,15 +150,7 @@ async fn find(admin: &[String], config: Option<&Path>, data: Option<&Path>) -> a
         sources.extend(crate::take_over::without_replaced(&configuration.data_folder(), listed).await);
         further.extend(listened(&configuration).map(|own| (configuration.own().addresses[ADMIN].clone(), own)));
     }
-    let named = data.is_some() || config.is_some() || !admin.is_empty();
-    let folder = data.or_else(|| (!named).then_some(Path::new(DEV_FOLDER)));
-    if let Some(folder) = folder {
-        if !named && !has_dev_folder() {
-            bail!(
-                "missing cluster: set --admin HOST:PORT, --config FILE, or --data DIR for `conclave dev` (there is no \
-                 {DEV_FOLDER}/ here)"
-            );
-        }
+    if let Some(folder) = data {
         sources.extend(of_dev_folder(folder)?);
     }
     for address in admin {
@@ -208,6 +230,16 @@ fn of_dev_folder(folder: &Path) -> anyhow::Result<Vec<Source>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn admin_takes_hosts_without_ports_and_lists() {
+        let addresses = |admin: &[&str]| {
+            let admin = admin.iter().map(|text| (*text).to_owned()).collect();
+            Cluster { admin, config: None, credentials: None, admin_ca: None, data: None }.addresses()
+        };
+        assert_eq!(addresses(&["m1, m2:1", "::1", "[::2]:3"]).unwrap(), ["m1:7281", "m2:1", "[::1]:7281", "[::2]:3"]);
+        assert!(addresses(&["m1:port"]).unwrap_err().to_string().starts_with("--admin m1:port "));
+    }
 
     #[test]
     fn sources_with_one_address_are_merged() {

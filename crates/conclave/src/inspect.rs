@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use node::LogLine;
 
-use crate::{protocols, terminal};
+use crate::{config, protocols, terminal};
 
 /// Prints or checks a member's log.
 #[derive(clap::Args)]
@@ -38,9 +38,12 @@ enum Task {
 
 #[derive(clap::Args)]
 struct Target {
-    /// Data folder of the member
+    /// Data folder of the member [default: the key `data` of --config]
     #[arg(long, value_name = "DIR")]
-    data: PathBuf,
+    data: Option<PathBuf>,
+    /// Configuration file of the member
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Print JSON lines: one for each record, and a summary
     #[arg(long)]
     json: bool,
@@ -52,6 +55,12 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
         Task::Dump { target, from, values } => (target, from, true, values),
         Task::Verify { target } => (target, 0, false, false),
     };
+    let data = match (&target.data, &target.config) {
+        (Some(data), _) => data.clone(),
+        (None, Some(file)) => config::load(file)?.configuration.data_folder(),
+        (None, None) => bail!("missing data folder: set --data DIR or --config FILE"),
+    };
+
     let tell = |mut line: LogLine| {
         if !values {
             line.entries.iter_mut().flat_map(|entry| &mut entry.changes).for_each(|change| change.value = None);
@@ -61,8 +70,8 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<()> {
             terminal::print(&if target.json { format!("{}\n", json(&line)) } else { describe(&line) });
         }
     };
-    let summary = node::inspect_log(&target.data, &protocols::all(), tell)
-        .with_context(|| format!("cannot read the log in {}", target.data.display()))?;
+    let summary = node::inspect_log(&data, &protocols::all(), tell)
+        .with_context(|| format!("cannot read the log in {}", data.display()))?;
     if target.json {
         terminal::print_line(&json(&summary));
     } else {

@@ -3,12 +3,14 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`config`] | the table of keys, and reading a configuration file by it |
-//! | [`config_variable`] | `CONCLAVE_CONFIG` in place of `--config` |
+//! | [`config_variable`] | the defaults of `--config` |
+//! | [`container`] | the image's command and health check, and the variables of `dev` |
 //! | [`serve`] | one member: binds its ports, starts the member and the protocols, stops them in order |
 //! | [`supervisor`], [`scopes`] | the threads and limits of each protocol and service, and its restart after a failure |
 //! | [`panics`] | which panics abort the process |
 //! | [`status`] | members, protocols and open problems on one screen |
 //! | [`console_link`] | the link that opens the web console |
+//! | [`data`] | the data of all protocols: reads, sizes, changes and the restore of a prefix |
 //! | [`dev`] | a whole ensemble on this machine, as processes of this same binary |
 //! | [`member`] | who belongs to the ensemble, and changes of it |
 //! | [`preflight`] | what would keep a member from starting or running well |
@@ -40,6 +42,8 @@ mod completions;
 mod config;
 mod config_variable;
 mod console_link;
+mod container;
+mod data;
 mod deferred_start;
 mod dev;
 mod file_owner;
@@ -84,7 +88,9 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// RocketMQ, Nacos, Eureka, Redis Sentinel, and a Redis for locks.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
-#[command(after_help = "The environment variable CONCLAVE_CONFIG stands for --config in all commands.")]
+#[command(
+    after_help = "The default of --config in all commands is the environment variable CONCLAVE_CONFIG, or /etc/conclave/conclave.toml."
+)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -98,8 +104,10 @@ enum Command {
     Serve(serve::Arguments),
     /// Check the machine and the network before a member starts
     Preflight(preflight::Arguments),
-    /// Show the members, a summary of each protocol, and the open problems
+    /// Show the open problems, the members, and a summary of each protocol
     Status(status::Arguments),
+    /// List, read, write, size and restore the data of any protocol
+    Data(data::Arguments),
     /// Print a link that opens the web console as an operator
     Console(console_link::Arguments),
     /// Check that the member on this machine is ready
@@ -128,7 +136,7 @@ enum Command {
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Run the steps of the Helm chart's Jobs
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     Kubernetes(kubernetes::Task),
     /// Print the script by which a shell completes commands and options
     Completions(completions::Arguments),
@@ -170,6 +178,9 @@ enum ConfigCommand {
         /// Name of the member; overrides the key `member`
         #[arg(long, value_name = "NAME")]
         member: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
     },
 }
 
@@ -181,7 +192,7 @@ fn main() -> ExitCode {
     // Before the command line is parsed: that would take a large page of 2 MiB, which the member keeps.
     // A restore must fit into the member's memory too.
     node::use_small_pages();
-    match run(arguments().command) {
+    match container::expand(std::env::args_os().collect()).and_then(|words| run(arguments(words).command)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             terminal::print_error(&format!("{error:#}"));
@@ -197,9 +208,9 @@ fn main() -> ExitCode {
 }
 
 /// Parses the command line, or ends the process with the usage.
-fn arguments() -> Arguments {
+fn arguments(words: Vec<std::ffi::OsString>) -> Arguments {
     let mut command = config_variable::as_default(Arguments::command());
-    let mut matches = command.get_matches_mut();
+    let mut matches = command.try_get_matches_from_mut(words).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches_mut(&mut matches);
     arguments.unwrap_or_else(|error| error.format(&mut command).exit())
 }
@@ -230,6 +241,7 @@ fn run(command: Command) -> anyhow::Result<()> {
             result
         }
         Command::Status(arguments) => runtime()?.block_on(status::run(arguments)),
+        Command::Data(arguments) => data::run(&arguments),
         Command::Console(arguments) => runtime()?.block_on(console_link::run(arguments)),
         Command::Health(arguments) => runtime()?.block_on(health::run(arguments)),
         Command::Member(arguments) => runtime()?.block_on(member::run(arguments)),
@@ -256,7 +268,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Config(ConfigCommand::Init(arguments)) => config::init::run(&arguments),
         Command::Config(ConfigCommand::Install(arguments)) => runtime()?.block_on(config::install::run(arguments)),
         Command::Config(ConfigCommand::OfProtocol(command)) => command.run(),
-        Command::Config(ConfigCommand::Check { config, member }) => check(&config, member.as_deref()),
+        Command::Config(ConfigCommand::Check { config, member, json }) => check(&config, member.as_deref(), json),
     }
 }
 
@@ -271,16 +283,31 @@ fn runtime_within(limits: &scopes::ClientLimits) -> anyhow::Result<tokio::runtim
     builder.enable_all().build().context("cannot start the network threads")
 }
 
-fn check(path: &std::path::Path, member: Option<&str>) -> anyhow::Result<()> {
+fn check(path: &std::path::Path, member: Option<&str>, json: bool) -> anyhow::Result<()> {
     let loaded = config::load_as(path, member)?;
-    let files = config::unreadable_files(&loaded.configuration);
-    let certificates = runtime()?.block_on(config::unusable_certificates(&loaded.configuration));
-    for warning in loaded.warnings.iter().chain(files.iter().map(|(_, problem)| problem)).chain(&certificates) {
-        terminal::print_line(&format!("warning: {warning}"));
-    }
     let configuration = loaded.configuration;
+    let files = config::unreadable_files(&configuration);
+    let certificates = runtime()?.block_on(config::unusable_certificates(&configuration));
+    let warnings = loaded.warnings.iter().chain(files.iter().map(|(_, problem)| problem)).chain(&certificates);
     let problems = config::invalid_files(&configuration, &files);
+    if json {
+        let report = serde_json::json!({
+            "member": configuration.member,
+            "ensemble": configuration.ensemble,
+            "problems": problems,
+            "warnings": warnings.collect::<Vec<_>>(),
+            "ports": configuration.port_access(None),
+            "sizing": configuration.sizing(),
+        });
+        terminal::print_line(&report.to_string());
+    } else {
+        warnings.for_each(|warning| terminal::print_line(&format!("warning: {warning}")));
+    }
     anyhow::ensure!(problems.is_empty(), "{}", problems.join("\n"));
+    if json {
+        return Ok(());
+    }
+
     terminal::print(&config::access_table(&configuration.port_access(None), terminal::Style::for_output()));
     terminal::print_line(&configuration.sizing());
     if configuration.memory_bytes.is_none() {

@@ -90,7 +90,7 @@ pub(crate) fn time_of_change(unix_milliseconds: u64) -> String {
     }
 }
 
-fn parse_ensemble(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_ensemble(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16).map_err(|_| "use up to 16 hexadecimal digits".to_owned())
 }
 
@@ -121,10 +121,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         backup::check_target(&options, &protocols::all())
             .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     }
-    let Restored { state, last: (term, index), ensemble_id, from, others } =
-        backup::restore_archive(&place, &protocols::all(), arguments.ensemble, until)
-            .map_err(explain)
-            .with_context(|| format!("cannot restore this moment from {place}"))?;
+    let Restored { state, last: (term, index), ensemble_id, from, others } = replay(&place, arguments.ensemble, until)?;
     let revision = state.revision();
     let time = state.time_milliseconds();
     let backup = Backup { taken_at: (index, term), state };
@@ -150,6 +147,12 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
         ));
     }
     Ok(())
+}
+
+/// The state of a continuous backup at one moment, in memory.
+pub(crate) fn replay(place: &Place, ensemble: Option<u64>, until: Until) -> anyhow::Result<Restored> {
+    let restored = backup::restore_archive(place, &protocols::all(), ensemble, until);
+    restored.map_err(explain).with_context(|| format!("cannot restore this moment from {place}"))
 }
 
 impl Target {

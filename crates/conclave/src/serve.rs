@@ -84,7 +84,10 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
     }
     let configuration = Arc::new(loaded.configuration);
     crate::take_over::check_fence(&configuration.data_folder())?;
-    info!("{}", configuration.sizing());
+    // Without that key, the figure is that of all limits at once, which no member reaches.
+    if configuration.memory_bytes.is_some() {
+        info!("{}", configuration.sizing());
+    }
     let _audit = frontend::audit::start(&configuration.audit, &configuration.base, &configuration.member)
         .map_err(anyhow::Error::msg)?;
     let scopes = Arc::new(Scopes::new(&configuration));

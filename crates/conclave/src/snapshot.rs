@@ -40,6 +40,9 @@ enum Task {
         /// Accept the data of a member without a quorum. Newer acknowledged writes may be missing
         #[arg(long)]
         stale: bool,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
         /// File to write, or - for standard output. It gets only a complete and checked backup
         file: PathBuf,
     },
@@ -69,15 +72,15 @@ enum Task {
 
 // A description here would replace that of the command.
 #[derive(clap::Args)]
-struct SecretKey {
+pub(crate) struct SecretKey {
     /// File with the secret key of an encrypted backup, in the format of age. A plain backup is then refused
     #[arg(long, value_name = "FILE")]
-    identity: Option<PathBuf>,
+    pub(crate) identity: Option<PathBuf>,
 }
 
 impl SecretKey {
     /// Reads and checks a backup, with the key if there is one.
-    fn read(&self, file: &Path) -> anyhow::Result<Backup> {
+    pub(crate) fn read(&self, file: &Path) -> anyhow::Result<Backup> {
         let Some(identity) = &self.identity else { return read(file) };
         let read = pipe::input(file).and_then(|mut source| backup_place::read_encrypted(&mut source, identity));
         read.with_context(|| format!("invalid backup {}", pipe::shown(file)))
@@ -87,8 +90,10 @@ impl SecretKey {
 /// Does what was asked for.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     match arguments.task {
-        Task::Save { cluster, stale, file } if pipe::is_named(&file) => save::to_output(&cluster, stale).await,
-        Task::Save { cluster, stale, file } => save::run(&cluster, stale, &file).await,
+        Task::Save { cluster, stale, json, file } if pipe::is_named(&file) => {
+            save::to_output(&cluster, stale, json).await
+        }
+        Task::Save { cluster, stale, json, file } => save::run(&cluster, stale, json, &file).await,
         Task::Verify { file, key } if pipe::is_named(&file) && key.identity.is_none() => {
             let name = pipe::shown(&file);
             let checked = pipe::input(&file).and_then(|source| check_stream(&name, source));
@@ -144,7 +149,7 @@ pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
 }
 
 /// Finishes a committed load of this dataset in the backup. An unfinished live import is an error.
-fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> {
+pub(crate) fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> {
     ensure!(
         !unfinished_imports(backup).contains(&name),
         "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \

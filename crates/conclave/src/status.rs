@@ -7,13 +7,14 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use admin::ViewReport;
 use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
-use admin::overview::{self, Answer, Overview};
+use admin::overview::{self, Answer, OpenProblem, Overview, ProtocolRow};
 use admin::source::Source;
+use admin::{QUOTA_PROBLEMS, SizesReport, ViewReport, size};
 use anyhow::bail;
 use frontend::view::Problem;
+use frontend::view::browser::Size;
 use hyper::StatusCode;
 use tokio::time::error::Elapsed;
 
@@ -22,12 +23,17 @@ use crate::protocols::FRONT_ENDS;
 use crate::terminal::{self, Style};
 
 const LOGIN_FAILED: &str = "login_failed";
+/// The prefixes that the problem of a quota names.
+const LARGEST_PREFIXES: usize = 3;
 
 /// Shows the state of the cluster.
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     cluster: Cluster,
+    /// Also show memory, disks, ports and certificates while there is no problem
+    #[arg(long, short)]
+    verbose: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -45,6 +51,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
             answers.iter().filter_map(|answer| Some(answer.report.as_ref().err()?.as_str())).collect();
         bail!("no member reachable:\n{}", reasons.join("\n"));
     };
+    name_largest_prefixes(&mut overview, &answers, credentials.as_ref()).await;
     if arguments.json {
         for row in &mut overview.members {
             let answer = answers.iter().find(|answer| answer.source.name == row.name && answer.view.is_ok());
@@ -54,9 +61,34 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         }
         terminal::print_line(&serde_json::to_string(&overview)?);
     } else {
-        terminal::print(&text::screen(&overview, Style::for_output()));
+        terminal::print(&text::screen(&overview, arguments.verbose, Style::for_output()));
     }
     Ok(())
+}
+
+/// Adds the largest prefixes to the problem of a quota. Only a reader may know them.
+async fn name_largest_prefixes(overview: &mut Overview, answers: &[Answer], credentials: Option<&Credentials>) {
+    let is_of_quota = |open: &&mut OpenProblem| QUOTA_PROBLEMS.contains(&open.problem.kind.as_str());
+    let Some(OpenProblem { problem, .. }) = overview.problems.iter_mut().find(is_of_quota) else { return };
+    let is_named = |name: &str| problem.subjects.first().is_some_and(|key| *key == format!("{name}.quota_bytes"));
+    let Some(ProtocolRow { name, .. }) = overview.protocols.iter().max_by_key(|row| (is_named(&row.name), row.bytes))
+    else {
+        return;
+    };
+
+    let serves = |view: &ViewReport| view.protocols.iter().any(|protocol| protocol.name == *name);
+    let mut report = SizesReport::default();
+    if let Some(Answer { source, .. }) = answers.iter().find(|answer| answer.view.as_ref().is_ok_and(serves)) {
+        let path = format!("/view/{name}/largest");
+        report = get_json_slow(&source.admin, source.authentication(credentials), &path).await.unwrap_or_default();
+    }
+    let describe = |folder: &Size| format!("{name}/{} ({})", String::from_utf8_lossy(&folder.name), size(folder.bytes));
+    let largest: Vec<String> = report.folders.iter().take(LARGEST_PREFIXES).map(describe).collect();
+    problem.advice += &match (largest.is_empty(), report.is_complete) {
+        (true, _) => format!(" Most data belong to {name}."),
+        (false, true) => format!(" The largest prefixes: {}. See: conclave data du {name}", largest.join(", ")),
+        (false, false) => format!(" Large prefixes: {}. For all, see: conclave data du {name}", largest.join(", ")),
+    };
 }
 
 /// Asks these members at the same time.

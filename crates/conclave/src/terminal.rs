@@ -2,9 +2,11 @@
 //! of what it prints.
 
 use std::fmt::Write as _;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::sync::mpsc;
 use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
 
 /// Prints text as it is. A reader that went away is not an error of ours.
 pub(crate) fn print(text: &str) {
@@ -36,6 +38,22 @@ pub(crate) fn print_line(line: &str) {
 pub(crate) fn print_note(line: &str) {
     // A reader that has left needs no progress.
     let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+/// Fails unless the user answers yes. Beside JSON, the question goes to standard error.
+pub(crate) fn confirm(is_beside_json: bool) -> anyhow::Result<()> {
+    const QUESTION: &str = "Continue? [y/N] ";
+    if is_beside_json {
+        print_note(QUESTION);
+    } else {
+        print(QUESTION);
+    }
+    let input = std::io::stdin();
+    let mut answer = String::new();
+    input.lock().read_line(&mut answer).context("cannot read the answer")?;
+    let how = if input.is_terminal() { "" } else { "; without a terminal, use --yes" };
+    ensure!(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"), "nothing was changed{how}");
+    Ok(())
 }
 
 /// How long the end of this process waits for somebody to read why.

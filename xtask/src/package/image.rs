@@ -105,7 +105,7 @@ mod tests {
         let chart = read(crate::root().join("packaging/helm/conclave/values.yaml")).unwrap();
         assert!(chart.contains(&format!("runAsUser: {}\n", all("--config.user=").concat())));
         assert_eq!(all("--config.entrypoint="), ["conclave"]);
-        assert_eq!(all("--config.cmd="), ["serve", "--config", "/etc/conclave/conclave.toml"]);
+        assert_eq!(all("--config.cmd="), ["container"]);
         assert!(all("--config.exposedports=").contains(&"2379/tcp"));
     }
 }

@@ -37,11 +37,11 @@ impl Folder {
     }
 }
 
-/// Whether `dev` makes things of this name: `m1`, `m1.toml`, `m1.log`, the lock.
+/// Whether `dev` makes things of this name: `m1`, `m1.toml`, `m1.log`, the lock, the credentials.
 fn is_ours(name: &str) -> bool {
     let stem = name.strip_suffix(".toml").or_else(|| name.strip_suffix(".log")).unwrap_or(name);
     let number = stem.strip_prefix('m').is_some_and(|digits| matches!(digits, "1" | "2" | "3" | "4" | "5"));
-    number || name == LOCK
+    number || name == LOCK || name == super::CREDENTIALS
 }
 
 fn check_nothing_foreign(path: &Path) -> anyhow::Result<()> {

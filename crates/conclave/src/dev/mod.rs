@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`folder`] | the folder with everybody's data: one ensemble at a time, nothing foreign is ever removed |
 //! | [`plan`] | who the members are, on which ports, with which configuration |
+//! | [`exposure`] | the addresses and the secret with `--host` |
 //! | [`children`] | the processes: started, waited for, stopped |
 //! | [`follow`] | the members' own word on their standing, from their admin addresses |
 //! | [`narration`] | from changed standings to sentences |
@@ -12,6 +13,7 @@
 //! It knows no more of a member than its configuration file and its admin address: what it shows, anybody can see.
 
 mod children;
+mod exposure;
 mod folder;
 mod follow;
 mod narration;
@@ -20,7 +22,6 @@ mod show;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,18 +36,35 @@ use crate::console_link;
 use crate::parent_death::ParentDeath;
 use crate::terminal::{self, Paint, Style};
 use children::Children;
+pub(crate) use exposure::CREDENTIALS;
+use exposure::Exposure;
 use folder::Folder;
 use narration::ClusterState;
-use plan::Plan;
+use plan::{Plan, Wishes};
 
 /// Runs a test cluster on this machine.
 #[derive(clap::Args)]
+#[command(args_override_self = true)]
+#[command(
+    after_help = "Each option is also an environment variable, such as CONCLAVE_DEV_HOST. In CONCLAVE_DEV_SET, semicolons \
+                        separate the keys."
+)]
 pub(crate) struct Arguments {
     /// Number of members [default: 3, or as in the data folder]
     #[arg(long, value_name = "N", value_parser = PossibleValuesParser::new(["1", "3", "5"]).map(|text| count(&text)))]
     members: Option<usize>,
+    /// Serve other hosts at this address, such as 0.0.0.0. The ports are then the protocols' usual ones, and must be free
+    /// [default: free ports of 127.0.0.1]
+    #[arg(long, value_name = "HOST", value_parser = exposure::parse_host)]
+    host: Option<String>,
+    /// Name by which clients and brokers reach this machine or container [default: --host, or the host name for 0.0.0.0]
+    #[arg(long, value_name = "HOST", value_parser = settings::translation::machine, requires = "host")]
+    advertise: Option<String>,
+    /// Protocols to serve, separated by commas [default: all]
+    #[arg(long, value_name = "NAMES", value_parser = protocol_names)]
+    protocols: Option<Names>,
     /// Folder for data, configuration and logs of the members
-    #[arg(long, value_name = "DIR", default_value = "conclave-data")]
+    #[arg(long, value_name = "DIR", default_value = FOLDER)]
     data: PathBuf,
     /// Delete the data of earlier runs
     #[arg(long)]
@@ -62,6 +80,23 @@ pub(crate) struct Arguments {
 }
 
 const MEMBERS: usize = 3;
+const FOLDER: &str = "conclave-data";
+
+/// One value of an option, which a later one replaces.
+type Names = Vec<&'static str>;
+
+/// The folder without `--data`.
+pub(crate) fn default_folder() -> PathBuf {
+    crate::container::dev_variable("data").unwrap_or_else(|| FOLDER.to_owned()).into()
+}
+
+fn protocol_names(text: &str) -> anyhow::Result<Names> {
+    let names = text.split([',', ' ']).filter(|name| !name.is_empty());
+    let names =
+        names.map(|name| Ok(crate::protocols::named(&name.to_lowercase())?.name)).collect::<anyhow::Result<Names>>()?;
+    anyhow::ensure!(!names.is_empty(), "name at least one protocol");
+    Ok(names)
+}
 
 fn count(text: &str) -> usize {
     match text {
@@ -98,8 +133,13 @@ const START: Duration = Duration::from_secs(60);
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let mut interrupts = Interrupts::new()?;
     let folder = Folder::open(&arguments.data, arguments.fresh)?;
-    let settings: BTreeMap<String, String> = arguments.settings.into_iter().collect();
-    let plan = Plan::make(&folder, arguments.members, &settings)?;
+    let exposure = arguments.host.map(|host| Exposure::new(host, arguments.advertise));
+    if let Some(exposure) = &exposure {
+        terminal::print_note(&exposure.warning());
+    }
+    let settings = arguments.settings.into_iter().collect();
+    let plan =
+        Plan::make(&folder, Wishes { members: arguments.members, protocols: arguments.protocols, exposure, settings })?;
     plan.write()?;
     let monitor = Monitor { style: Style::for_output(), quiet: arguments.json };
     for notice in &plan.notices {
@@ -147,7 +187,9 @@ async fn console_address(plan: &Plan) -> Option<String> {
         return None;
     }
     let source = Source { name: first.name.clone(), admin: first.addresses[ADMIN].clone(), ..Source::default() };
-    let credentials = configuration.encryption().ok().flatten().map(admin::client::Credentials::Member);
+    let of_member = configuration.encryption().ok().flatten().map(admin::client::Credentials::Member);
+    let of_operator = || crate::cluster::account("admin.operators_file", &plan.folder.join(CREDENTIALS), None).ok();
+    let credentials = of_member.or_else(of_operator);
     // The user may try the other lines first, so the link lasts long.
     let link = console_link::link(&source, credentials.as_ref(), console::LINK_SECONDS_MAX, None).await;
     // With a lower admin.anonymous_role the member gives no link, and the console opens without a login.
@@ -161,10 +203,11 @@ async fn start(scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) 
     while !scene.ready() {
         tokio::select! {
             event = happening.recv() => match event.expect("this task holds a sender") {
-                Event::Standing(place, report) => {
+                Event::Standing(place, report) if scene.is_child(place, report.pid) => {
                     scene.stands(place, *report);
                 }
-                Event::Silent(_) => {}
+                // Another cluster may have the member's port. Then the member ends, and names that cause.
+                Event::Standing(..) | Event::Silent(_) => {}
                 Event::Ended(place, how) => anyhow::bail!(scene.failed_to_start(place, &how)),
             },
             () = &mut deadline => anyhow::bail!(scene.unfinished(START)),

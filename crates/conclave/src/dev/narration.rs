@@ -75,6 +75,11 @@ impl ClusterState {
         self.members[place].child = child;
     }
 
+    /// Whether `dev` started this process for the member.
+    pub(super) fn is_child(&self, place: usize, pid: u32) -> bool {
+        self.members[place].child == Some(pid)
+    }
+
     /// The newest report of a member that runs.
     pub(super) fn report(&self, place: usize) -> Option<&Report> {
         let player = &self.members[place];
@@ -121,7 +126,7 @@ impl ClusterState {
     /// A member's admin address fell silent. Of a process that was started here the end itself will tell more.
     pub(super) fn silent(&mut self, place: usize) -> Vec<Line> {
         let player = &self.members[place];
-        let ours = player.report.as_ref().is_some_and(|report| Some(report.pid) == player.child);
+        let ours = player.report.as_ref().is_some_and(|report| self.is_child(place, report.pid));
         if ours || player.ended { Vec::new() } else { self.ended(place, "stopped responding") }
     }
 

@@ -10,8 +10,21 @@ use anyhow::{Context as _, bail};
 use settings::Addresses;
 
 use super::MEMBERS;
+use super::exposure::{self, CREDENTIALS, Exposure};
 use super::folder::Folder;
-use crate::config::{self, Configuration, Port, ports};
+use crate::config::{self, ADMIN, Configuration, PEER, Port, ports};
+
+/// The options that shape a plan.
+#[derive(Default)]
+pub(super) struct Wishes {
+    /// By default as many as the folder holds already.
+    pub(super) members: Option<usize>,
+    /// By default all.
+    pub(super) protocols: Option<Vec<&'static str>>,
+    pub(super) exposure: Option<Exposure>,
+    /// The keys of all members.
+    pub(super) settings: BTreeMap<String, String>,
+}
 
 /// The ensemble as it will be started.
 pub(super) struct Plan {
@@ -21,6 +34,7 @@ pub(super) struct Plan {
     /// What is not as somebody would expect, in sentences.
     pub(super) notices: Vec<String>,
     settings: BTreeMap<String, String>,
+    is_exposed: bool,
     /// Held as long as the ensemble runs: see [`reserve`].
     _reserved: Vec<OwnedFd>,
 }
@@ -33,18 +47,16 @@ pub(super) struct Planned {
     /// Where its process writes its log.
     pub(super) log: PathBuf,
     pub(super) addresses: Addresses,
+    /// The addresses on which it listens, where they differ.
+    listen: Addresses,
 }
 
-/// The host of all addresses: a development ensemble is nobody else's business.
+/// The host of all addresses without `--host`, and always that of the peer ports.
 const HOST: &str = "127.0.0.1";
 
 impl Plan {
-    /// Plans `wanted` members in the folder, or as many as it holds already, with `settings` on all of them.
-    pub(super) fn make(
-        folder: &Folder,
-        wanted: Option<usize>,
-        settings: &BTreeMap<String, String>,
-    ) -> anyhow::Result<Plan> {
+    pub(super) fn make(folder: &Folder, wishes: Wishes) -> anyhow::Result<Plan> {
+        let Wishes { members: wanted, protocols, exposure, mut settings } = wishes;
         let before = last_run(&folder.path)?;
         let remembered: Vec<Addresses> =
             before.iter().flat_map(|before| &before.members).map(|member| member.addresses.clone()).collect();
@@ -57,27 +69,40 @@ impl Plan {
             ),
             (held, _) => held,
         };
+
+        let is_served = |port: &Port| {
+            [PEER, ADMIN].contains(&port.name) || protocols.as_ref().is_none_or(|names| names.contains(&port.name))
+        };
+        let (fixed, movable): (Vec<Port>, Vec<Port>) =
+            ports().filter(is_served).partition(|port| exposure.is_some() && port.name != PEER);
         let mut reserved = Vec::new();
         let reserve = |port| reserve(port).map(|held| reserved.push(held)).is_some();
-        let (addresses, notices) = Ports::new(reserve).choose(ports(), count, &remembered)?;
-        let members = addresses.into_iter().zip(1..).map(|(addresses, number)| {
-            let name = format!("m{number}");
-            Planned {
-                config: folder.path.join(format!("{name}.toml")),
-                data: folder.path.join(&name),
-                log: folder.path.join(format!("{name}.log")),
-                addresses,
-                name,
-            }
+        let (addresses, notices) = Ports::new(reserve).choose(movable.into_iter(), count, &remembered)?;
+        let members = addresses.into_iter().zip(0..).map(|(addresses, place)| {
+            let mut member = Planned::new(&folder.path, place, addresses);
+            exposure.iter().for_each(|exposure| member.expose(exposure, &fixed, place));
+            member
         });
-        let mut settings = settings.clone();
+
+        for (key, value) in exposure.iter().flat_map(Exposure::settings) {
+            settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
         let name = || before.map_or_else(fresh_name, |before| before.ensemble);
         settings.entry("ensemble".to_owned()).or_insert_with(name);
-        Ok(Plan { folder: folder.path.clone(), members: members.collect(), notices, settings, _reserved: reserved })
+        let members = members.collect();
+        let is_exposed = exposure.is_some();
+        Ok(Plan { folder: folder.path.clone(), members, notices, settings, is_exposed, _reserved: reserved })
     }
 
     /// Writes every member's configuration file, and reads it back as the member will.
     pub(super) fn write(&self) -> anyhow::Result<()> {
+        let credentials = self.folder.join(CREDENTIALS);
+        if self.is_exposed {
+            exposure::write_credentials(&self.folder)?;
+        } else if credentials.exists() {
+            std::fs::remove_file(&credentials).with_context(|| format!("cannot remove {}", credentials.display()))?;
+        }
+
         for member in &self.members {
             let text = self.configuration(member);
             config::parse(&member.config, &text)?;
@@ -102,15 +127,44 @@ impl Plan {
         let _ = write!(text, "{}member = \"{}\"\ndata = \"{}\"\n", written.top, member.name, member.name);
         for (member, id) in self.members.iter().zip(1..) {
             let _ = write!(text, "\n[[members]]\nid = {id}\nname = \"{}\"\n", member.name);
-            for port in ports() {
-                let _ = writeln!(text, "{} = \"{}\"", port.name, member.addresses[port.name]);
-            }
+            text += &address_lines(&member.addresses);
+        }
+        if !member.listen.is_empty() {
+            let _ = write!(text, "\n[listen]\n{}", address_lines(&member.listen));
         }
         for (section, lines) in &written.sections {
             let _ = write!(text, "\n[{section}]\n{lines}");
         }
         text
     }
+}
+
+impl Planned {
+    fn new(folder: &Path, place: u16, addresses: Addresses) -> Planned {
+        let name = format!("m{}", place + 1);
+        Planned {
+            config: folder.join(format!("{name}.toml")),
+            data: folder.join(&name),
+            log: folder.join(format!("{name}.log")),
+            addresses,
+            listen: Addresses::default(),
+            name,
+        }
+    }
+
+    fn expose(&mut self, exposure: &Exposure, ports: &[Port], place: u16) {
+        for port in ports {
+            let [listed, listen] = exposure.addresses(*port, place);
+            if listen != listed {
+                self.listen.insert(port.name, listen);
+            }
+            self.addresses.insert(port.name, listed);
+        }
+    }
+}
+
+fn address_lines(addresses: &Addresses) -> String {
+    ports().filter_map(|port| Some(format!("{} = \"{}\"\n", port.name, addresses.get(port.name)?))).collect()
 }
 
 /// The configuration of an earlier run in this folder, if there was one.
@@ -171,12 +225,16 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
                 chosen.push(free.to_string());
                 member.insert(port.name, format!("{HOST}:{free}"));
             }
+
+            let title = port.title;
+            let is_standard = chosen.iter().zip(port.standard()..).all(|(own, standard)| *own == standard.to_string());
+            let chosen = chosen.join(", ");
             if !taken.is_empty() {
                 let taken: Vec<String> = taken.iter().map(u16::to_string).collect();
-                let title = port.title;
-                let taken = taken.join(", ");
-                let chosen = chosen.join(", ");
-                notices.push(format!("{title}: port {taken} already in use; using {chosen}."));
+                notices.push(format!("{title}: port {} already in use; using {chosen}.", taken.join(", ")));
+            } else if !is_standard {
+                notices
+                    .push(format!("{title}: using {chosen}, as in the last run. --fresh starts from the usual ports."));
             }
         }
         Ok((all, notices))

@@ -42,14 +42,14 @@ struct ReadyMember<'a> {
     data: PathBuf,
 }
 
-/// All ports but the one for members.
-fn client_ports() -> impl Iterator<Item = Port> {
-    ports().filter(|port| port.name != PEER)
+/// The ports of a member but the one for its peers.
+fn client_ports(member: &Planned) -> impl Iterator<Item = Port> {
+    ports().filter(|port| port.name != PEER && member.addresses.contains_key(port.name))
 }
 
 /// The addresses of these ports and of their further ones, by their full names.
 fn client_addresses(member: &Planned) -> impl Iterator<Item = (String, String)> {
-    client_ports().flat_map(|port| port.expand(&member.addresses[port.name]))
+    client_ports(member).flat_map(|port| port.expand(&member.addresses[port.name]))
 }
 
 /// The titles of a port and of its further ones.
@@ -85,7 +85,8 @@ fn absolute(path: &Path) -> PathBuf {
 
 /// The table of the members: a column for each, and a row for each port. Five members fit into 100 columns.
 fn members_table(running: &[(&Planned, &Report)], style: Style) -> String {
-    let head = ["member", "role", "pid"].map(str::to_owned).into_iter().chain(client_ports().flat_map(titles));
+    let ports = running.iter().take(1).flat_map(|(member, _)| client_ports(member));
+    let head = ["member", "role", "pid"].map(str::to_owned).into_iter().chain(ports.flat_map(titles));
     let mut columns = vec![(head.collect::<Vec<_>>(), Some(Paint::Faint))];
     for (member, report) in running {
         let standing = [member.name.clone(), report.role.clone(), report.pid.to_string()];
@@ -128,10 +129,11 @@ pub(super) fn welcome(plan: &Plan, scene: &ClusterState, console: Option<&str>, 
     text
 }
 
-/// Asks each protocol about the ensemble.
+/// Asks each served protocol about the ensemble.
 fn for_each_protocol<T>(plan: &Plan, ask: impl Fn(&FrontEnd, &Ensemble<'_>) -> T) -> Vec<T> {
     let configuration = plan.common();
-    let asked = FRONT_ENDS.iter().map(|&front_end| {
+    let served = FRONT_ENDS.iter().filter(|front_end| plan.members[0].addresses.contains_key(front_end.name));
+    let asked = served.map(|&front_end| {
         let addresses: Vec<&str> = plan.members.iter().map(|member| &*member.addresses[front_end.name]).collect();
         let name = &*configuration.ensemble;
         let settings = configuration.protocols.of(front_end);

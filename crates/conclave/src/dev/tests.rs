@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use admin::{ChangeReport, Report};
 use settings::Addresses;
 
+use super::exposure::{CREDENTIALS, Exposure};
 use super::folder::Folder;
 use super::narration::ClusterState;
-use super::plan::{Plan, Ports};
+use super::plan::{Plan, Ports, Wishes};
 use crate::config::{self, Port};
 
 fn ports<'a>(addresses: &'a [Addresses], port: &str) -> Vec<&'a str> {
@@ -41,7 +42,10 @@ fn the_ports_of_the_last_run_are_kept_where_they_are_free() {
     let (before, _) = Ports::new(|port| port != 2181).choose(config::ports(), 3, &[]).unwrap();
     let (addresses, notices) = Ports::new(|_| true).choose(config::ports(), 3, &before).unwrap();
     assert_eq!(addresses, before);
-    assert_eq!(notices, Vec::<String>::new());
+    assert_eq!(
+        notices,
+        ["ZooKeeper: using 2182, 2183, 2184, as in the last run. --fresh starts from the usual ports."]
+    );
 }
 
 #[test]
@@ -65,7 +69,32 @@ fn no_free_port_at_all_is_an_error() {
 
 fn plan(wanted: Option<usize>, folder: &Folder, settings: &[(&str, &str)]) -> anyhow::Result<Plan> {
     let settings: BTreeMap<String, String> = settings.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    Plan::make(folder, wanted, &settings)
+    Plan::make(folder, Wishes { members: wanted, settings, ..Wishes::default() })
+}
+
+#[test]
+fn a_host_opens_the_usual_ports_of_the_named_protocols_and_closes_the_admin_address() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = Folder::open(temporary.path(), false).unwrap();
+    let start = |exposure| {
+        let wishes = Wishes { members: Some(1), protocols: Some(vec!["etcd"]), exposure, ..Wishes::default() };
+        let plan = Plan::make(&folder, wishes).unwrap();
+        plan.write().unwrap();
+        (plan.common(), std::fs::read_to_string(temporary.path().join(CREDENTIALS)).ok())
+    };
+    let exposed = || Some(Exposure::new("0.0.0.0".to_owned(), Some("conclave".to_owned())));
+
+    let (configuration, secret) = start(exposed());
+    let own = &configuration.own().addresses;
+    assert_eq!((own.len(), &*own["etcd"], &*own["admin"]), (3, "conclave:2379", "127.0.0.1:7281"));
+    let listen = |port| configuration.listen_on(port).unwrap().address.to_owned();
+    assert_eq!([listen("etcd"), listen("admin")], ["0.0.0.0:2379", "0.0.0.0:7281"]);
+    assert!(listen("peer").starts_with("127.0.0.1:"));
+    assert_eq!(configuration.stranger_role(), admin::Role::Monitor);
+
+    assert!(secret.is_some() && start(exposed()).1 == secret, "the password stays");
+    let (configuration, secret) = start(None);
+    assert!(secret.is_none() && configuration.listen.is_empty());
 }
 
 #[test]

@@ -24,6 +24,7 @@ enum Step {
 
 /// Reads `--timeout` as the configuration reads a time.
 pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let text = &if text.parse::<u64>().is_ok() { format!("{text}s") } else { text.to_owned() };
     let mut time = Duration::ZERO;
     settings::Kind::<Duration>::Time(|time| time, settings::seconds(1), settings::seconds(86_400))
         .read(&mut time, text)?;

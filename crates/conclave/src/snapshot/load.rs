@@ -2,7 +2,6 @@
 //! The dataset that the protocol shares with others follows in a load of its own. Knows no protocol by name.
 
 use std::fmt::Write as _;
-use std::io::{BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
 use admin::client::get_json_slow;
@@ -98,7 +97,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     terminal::print(&(shown + &warnings));
     check(&parts, &report, arguments.replace)?;
     if !arguments.yes {
-        confirm()?;
+        terminal::confirm(false)?;
     }
 
     let mut done = None;
@@ -190,18 +189,9 @@ fn check_room(report: &LoadReport, name: &str, present: &DataUsage, source: &Sou
     let limit = report.quota_hard_bytes;
     ensure!(
         used + needed <= limit || needed <= report.quota_reserve_bytes,
-        "quota exceeded: the load needs {needed} bytes beside the {used} bytes in use, quota.hard_bytes = {limit}. Delete data or \
-         raise {raised}. Nothing was changed"
+        "quota exceeded: the load needs {needed} bytes beside the {used} bytes in use, quota.hard_bytes = {limit}. The old data stay \
+         until the new ones are complete. Delete data or raise {raised}, or bring back only the missing items with `conclave data \
+         restore --from`, or use `conclave snapshot restore`. Nothing was changed"
     );
-    Ok(())
-}
-
-fn confirm() -> anyhow::Result<()> {
-    let input = std::io::stdin();
-    terminal::print("Continue? [y/N] ");
-    let mut answer = String::new();
-    input.lock().read_line(&mut answer).context("cannot read the answer")?;
-    let how = if input.is_terminal() { "" } else { "; without a terminal, use --yes" };
-    ensure!(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"), "nothing was changed{how}");
     Ok(())
 }

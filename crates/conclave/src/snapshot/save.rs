@@ -56,7 +56,7 @@ struct Saving<'a> {
 
 /// Fetches the backup into a file beside the one that was asked for, checks it, and gives it its name. After a failure or a signal
 /// nothing is left.
-pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::Result<()> {
+pub(super) async fn run(cluster: &Cluster, stale: bool, json: bool, file: &Path) -> anyhow::Result<()> {
     let unfinished = &unfinished(file)?;
     let shown = unfinished.display().to_string();
     let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
@@ -76,19 +76,19 @@ pub(super) async fn run(cluster: &Cluster, stale: bool, file: &Path) -> anyhow::
         // The first error is the one to report, and the next run removes what is left.
         let _ = std::fs::remove_file(unfinished);
     })?;
-    terminal::print(&saved.summary(stale));
+    terminal::print(&saved.summary(stale, json));
     Ok(())
 }
 
 /// Writes the backup to standard output once it is checked, and all text to standard error. Signals need no handler here.
-pub(super) async fn to_output(cluster: &Cluster, stale: bool) -> anyhow::Result<()> {
+pub(super) async fn to_output(cluster: &Cluster, stale: bool, json: bool) -> anyhow::Result<()> {
     let output = pipe::output()?;
     let folder = std::env::temp_dir();
     let shown = format!("a temporary file in {} (TMPDIR selects the folder)", folder.display());
     let file = pipe::temporary_file(&folder).with_context(|| format!("cannot create {shown}"))?;
     let saved = fetch(cluster, stale, &file, &shown, None).await?;
     pipe::send(&file, &output).context("cannot write the backup to standard output")?;
-    terminal::print_note(saved.summary(stale).trim_end());
+    terminal::print_note(saved.summary(stale, json).trim_end());
     Ok(())
 }
 
@@ -101,8 +101,16 @@ struct Saved {
 }
 
 impl Saved {
-    fn summary(&self, stale: bool) -> String {
+    fn summary(&self, stale: bool, json: bool) -> String {
         let Saved { member, description, warnings, bytes } = self;
+        if json {
+            let warnings: Vec<&str> = warnings.lines().collect();
+            let report = serde_json::json!({
+                "member": member, "bytes": bytes, "stale": stale, "description": description, "warnings": warnings,
+            });
+            return format!("{report}\n");
+        }
+
         let text = format!("{description} ({bytes} bytes from {member})\n{warnings}");
         if !stale {
             return text;

@@ -47,7 +47,7 @@ fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
 }
 
 fn screen(answers: &[Answer]) -> String {
-    text::screen(&Overview::of(answers, FRONT_ENDS).unwrap(), Style::for_stream(false))
+    text::screen(&Overview::of(answers, FRONT_ENDS).unwrap(), true, Style::for_stream(false))
 }
 
 #[test]
@@ -61,6 +61,13 @@ fn figures_and_problems_are_from_the_most_current_member_and_local_problems_add_
     let answers = [answer(1, &[1, 2], summary(1, "outdated")), answer(2, &[1, 2], summary(4, "lost")), silent(3)];
     let expected = r"e: m2 leads in term 5, at revision 4. No voter may fail.
 
+critical  other: lost things: 4 (a'\u{1b}[2J, a'\u{1b}[2J, a'\u{1b}[2J, …)
+          Find them. See: conclave why 'other/a'\''\u{1b}[2J'
+warning   members that are not connected: 1 (m3)
+          Start them, or check the network.
+warning   other: slow clients: 5, on m1, m2
+          Wait.
+
 MEMBER  ROLE         BEHIND  DATA     VERSION  ADMIN
 m1      follower     1       1.5 KiB  0.1.0    h1:7281
 m2      leader       0       1.5 KiB  0.1.0    h2:7281
@@ -70,13 +77,6 @@ m3: refused
 PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
 etcd      -            -     -        unknown: no member that serves it gives a summary
 other     3            -     -        all things 4
-
-critical  other: lost things: 4 (a'\u{1b}[2J, a'\u{1b}[2J, a'\u{1b}[2J, …)
-          Find them. See: conclave why 'other/a'\''\u{1b}[2J'
-warning   members that are not connected: 1 (m3)
-          Start them, or check the network.
-warning   other: slow clients: 5, on m1, m2
-          Wait.
 ";
     assert_eq!(screen(&answers), expected);
 }
@@ -109,7 +109,7 @@ fn mixed_versions_are_shown_once_while_an_older_member_leads() {
         newer
     };
     let shown = screen(&[newer(1), older(2, &all), newer(3)]);
-    assert!(shown.ends_with("\n\nwarning   versions: 2\n          Upgrade.\n"), "{shown}");
+    assert!(shown.contains("may fail.\n\nwarning   versions: 2\n          Upgrade.\n\nMEMBER"), "{shown}");
 }
 
 #[test]
@@ -166,10 +166,8 @@ m2      5.0 MiB   -      1.5 KiB  7 B      8 B  9 B
 
 DISK  LOG  SNAPSHOTS  RESERVE  FREE  SET ASIDE
 m2    1 B  2 B        3 B      4 B   5 B
-
-PROTOCOL  CONNECTIONS  DATA  HISTORY  SUMMARY
-etcd      -            -     7 B ";
-    assert!(shown.contains(expected), "{shown}");
+";
+    assert!(shown.contains(expected) && shown.contains("\netcd      -            -     7 B "), "{shown}");
 }
 
 #[test]

@@ -8,10 +8,12 @@ use frontend::view::Severity;
 
 use crate::terminal::{Paint, Style, printable, table};
 
-/// The verdict, the members, the protocols and the problems.
-pub(super) fn screen(overview: &Overview, style: Style) -> String {
+/// The verdict, the problems, the members and the protocols. The further tables help with a problem, so a healthy cluster has them
+/// only on request.
+pub(super) fn screen(overview: &Overview, is_verbose: bool, style: Style) -> String {
     let paint = if overview.can_commit { Paint::Strong } else { Paint::Alarm };
-    let mut text = format!("{}\n\n", style.paint(paint, &printable(&verdict(overview))));
+    let mut text = format!("{}\n\n{}\n", style.paint(paint, &printable(&verdict(overview))), problems(overview, style));
+
     text += &members(&overview.members, style);
     for member in &overview.members {
         if let Some(error) = &member.error {
@@ -19,28 +21,31 @@ pub(super) fn screen(overview: &Overview, style: Style) -> String {
         }
     }
     text += "\n";
-    text += &footprint(&overview.members, style);
     let head = ["PROTOCOL", "CONNECTIONS", "DATA", "HISTORY", "SUMMARY"];
     text += &table(head, overview.protocols.iter().map(protocol), style);
-    text += "\n";
+    if overview.problems.is_empty() && !is_verbose {
+        return text;
+    }
+
+    text += &footprint(&overview.members, style);
     if !overview.ports.is_empty() {
-        let _ = writeln!(text, "{}", crate::config::access_table(&overview.ports, style));
+        let _ = write!(text, "\n{}", crate::config::access_table(&overview.ports, style));
     }
     if !overview.certificates.is_empty() {
         let head = ["CERTIFICATE IN USE", "SHA-256", "EXPIRES", "MEMBERS"];
-        let _ = writeln!(text, "{}", table(head, overview.certificates.iter().map(certificate), style));
-    }
-    if overview.problems.is_empty() {
-        // A member without summaries may have problems of its protocols.
-        let is_complete =
-            overview.protocols.iter().all(|protocol| protocol.state.is_some() || shared(protocol).is_some());
-        let line = if is_complete { "No open problems." } else { "No open problems of the members." };
-        let _ = writeln!(text, "{}", style.paint(Paint::Good, line));
-    }
-    for open in &overview.problems {
-        text += &problem(open, style);
+        let _ = write!(text, "\n{}", table(head, overview.certificates.iter().map(certificate), style));
     }
     text
+}
+
+fn problems(overview: &Overview, style: Style) -> String {
+    if !overview.problems.is_empty() {
+        return overview.problems.iter().map(|open| problem(open, style)).collect();
+    }
+    // A member without summaries may have problems of its protocols.
+    let is_complete = overview.protocols.iter().all(|protocol| protocol.state.is_some() || shared(protocol).is_some());
+    let line = if is_complete { "No open problems." } else { "No open problems of the members." };
+    style.paint(Paint::Good, line) + "\n"
 }
 
 fn verdict(overview: &Overview) -> String {
@@ -103,7 +108,7 @@ fn footprint(members: &[MemberRow], style: Style) -> String {
     let memory = table(head, members.iter().filter_map(memory), style);
     let disk =
         table(["DISK", "LOG", "SNAPSHOTS", "RESERVE", "FREE", "SET ASIDE"], members.iter().filter_map(disk), style);
-    format!("{memory}\n{disk}\n")
+    format!("\n{memory}\n{disk}")
 }
 
 /// The shared protocol that a row stands for. It has no server, and so no state.

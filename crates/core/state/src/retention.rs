@@ -8,7 +8,7 @@
 
 use std::slice;
 
-use crate::feed::{Changes, Feed};
+use crate::feed::{Changes, EntryRef, Feed};
 use crate::formats::Formats;
 use crate::history::HistoryError;
 use crate::row::Row;
@@ -114,6 +114,28 @@ impl State {
     pub fn changes_of(&self, table: TableId, from_revision: u64) -> Result<Changes<'_>, HistoryError> {
         let feed = self.feed(table);
         changes_in(slice::from_ref(feed), feed.compacted(), from_revision)
+    }
+
+    /// The last revision of a table's protocol up to a Unix time, by the clocks of the leaders.
+    ///
+    /// # Errors
+    /// If the history does not reach back to that time, or has no change that shows it.
+    pub fn revision_at(&self, table: TableId, unix_milliseconds: u64) -> Result<u64, HistoryError> {
+        let feed = self.feed(table);
+        let compacted = feed.compacted();
+        let is_later = |(_, entry): (u64, EntryRef<'_>)| entry.time_milliseconds() > unix_milliseconds;
+
+        // The first revision from which on all changes are later.
+        let mut low = compacted;
+        let mut high = self.revision() + 1;
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if feed.first_from(middle).is_none_or(is_later) { (low, middle) } else { (middle + 1, high) };
+        }
+        if low == compacted && compacted > 0 {
+            return Err(HistoryError::Compacted { compacted });
+        }
+        Ok(low.saturating_sub(1))
     }
 
     /// The changes of all protocols. A protocol uses [`State::changes_of`] instead.

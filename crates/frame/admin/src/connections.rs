@@ -36,7 +36,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const BUFFER_BYTES: usize = 64 * 1024;
 /// Messages up to this size are not charged: probes, metrics and orders must work while the budget is used up.
 const UNCHARGED_BYTES: usize = 64 * 1024;
-/// The largest body, unless `limits.request_bytes` is more.
+/// The largest body, unless `limits.request_bytes` allows more.
 const BODY_BYTES: usize = 2 * 1024 * 1024;
 /// A connection is closed if its client takes no byte of an answer for this long.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
@@ -92,6 +92,19 @@ pub(crate) async fn serve(listener: TcpListener, server: Server) {
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
+}
+
+impl Admin {
+    /// The largest body that a client with this role may send to a route.
+    #[must_use]
+    pub fn body_bytes_max(&self, role: Role) -> usize {
+        // A client that may give no order must not hold the memory that imports and loads wait for.
+        if role < Role::Operator {
+            return UNCHARGED_BYTES;
+        }
+        // In JSON, a binary value takes a third more.
+        self.handle.get().map_or(0, |member| member.limits().request_bytes / 2 * 3).max(BODY_BYTES)
+    }
 }
 
 impl Server {
@@ -163,13 +176,9 @@ impl Server {
             Ok(role) => role,
             Err(refusal) => return refusal,
         };
-        let limit = if let Some((_, mount)) = mount {
-            mount.body_limit(&head).max(UNCHARGED_BYTES)
-        } else if role < Role::Operator {
-            // A client that may give no order must not hold the memory that imports and loads wait for.
-            UNCHARGED_BYTES
-        } else {
-            member.map_or(0, |member| member.limits().request_bytes).max(BODY_BYTES)
+        let limit = match mount {
+            Some((_, mount)) => mount.body_limit(&head).max(UNCHARGED_BYTES),
+            None => self.admin.body_bytes_max(role),
         };
         let announced = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
         let bytes = announced.map_or(limit, |bytes| bytes.min(limit));

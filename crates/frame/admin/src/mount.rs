@@ -26,6 +26,9 @@ pub trait Mount: Send + Sync {
     /// Further routes of the admin address, for operators.
     fn operator_routes(&self) -> Router;
 
+    /// Further routes of the admin address that check the [`crate::Caller`] themselves, and write their own audit lines.
+    fn command_routes(&self) -> Router;
+
     /// Paths and their descriptions, for the index.
     fn index(&self) -> &'static [(&'static str, &'static str)];
 }

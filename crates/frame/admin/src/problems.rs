@@ -6,13 +6,16 @@ use frontend::view::Problem;
 use node::Status;
 
 use crate::Report;
-use crate::footprint::{disk_advice, is_nearly_full};
+use crate::footprint::{disk_advice, is_nearly_full, size};
 
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;
 
 /// The kind of the problem that members run different versions.
 pub const MIXED_VERSIONS: &str = "mixed_versions";
+
+/// The kinds of the problems that a quota is full, and that the soft quota is exceeded.
+pub const QUOTA_PROBLEMS: [&str; 2] = ["quota_full", "soft_quota_exceeded"];
 
 /// The problems in a member's status. `conclave status` finds them with this also for a member of an older version.
 #[must_use]
@@ -118,20 +121,25 @@ pub(crate) fn cannot_join(report: &Report) -> Option<Problem> {
 fn quotas(report: &Report) -> [Problem; 2] {
     let is_full = |bytes: u64, quota: u64| bytes > quota - quota / QUOTA_LEFT;
     let is_sized = report.memory.as_ref().is_some_and(|memory| memory.limit_bytes.is_some());
-    let advice = if is_sized {
+    let remedy = if is_sized {
         "Delete data, or raise limits.memory_bytes. A quota that the file sets does not follow it."
     } else {
         "Delete data, or raise the quota."
     };
-    let mut full = Problem::critical("quota_full", "quotas that are full", advice);
-    let mut soft = Problem::warning("soft_quota_exceeded", "soft quotas that are exceeded", advice);
+    let advice = format!("The data take {} of {}. {remedy}", size(report.state_bytes), size(report.quota_hard_bytes));
+    let mut full = Problem::critical(QUOTA_PROBLEMS[0], "quotas that are full", &advice);
+    let mut soft = Problem::warning(QUOTA_PROBLEMS[1], "soft quotas that are exceeded", &advice);
     if is_full(report.state_bytes, report.quota_hard_bytes) {
         full.add(|| "quota.hard_bytes".to_owned());
     } else if report.state_bytes > report.quota_soft_bytes {
         soft.add(|| "quota.soft_bytes".to_owned());
     }
     for (name, quota) in &report.protocol_quota_bytes {
-        if report.protocol_bytes.get(name).is_some_and(|bytes| is_full(*bytes, *quota)) {
+        if let Some(bytes) = report.protocol_bytes.get(name).filter(|bytes| is_full(**bytes, *quota)) {
+            if full.count == 0 {
+                full.advice =
+                    format!("{name} takes {} of {}. Delete data, or raise that key.", size(*bytes), size(*quota));
+            }
             full.add(|| format!("{name}.quota_bytes"));
         }
     }

@@ -29,6 +29,8 @@ fn problem(refusal: &LimitRefusal, connections_remedy: &str, now: Instant) -> Op
     let limit = refusal.limit.as_str();
     let step = match limit {
         connection_budget::KEY => connections_remedy.to_owned(),
+        // The problem of the full quota has the remedy, which depends on limits.memory_bytes.
+        "quota.hard_bytes" => "Make room in the quota".to_owned(),
         _ if limit.contains(' ') => "Change the client".to_owned(),
         _ => format!("Raise {limit} on all members, or change the client"),
     };

@@ -45,6 +45,7 @@ conclave admin address
   /view            open problems and the summary of each protocol as JSON, like `conclave status`
   /view/PROTOCOL   summary of one protocol, and its kinds of resources. Below it, in pages (?limit=N&start=CURSOR):
                    /view/PROTOCOL/clients and /view/PROTOCOL/resources/KIND
+                   /view/PROTOCOL/largest: its largest prefixes, with their items and bytes
                    /view/PROTOCOL/item-clients?collection=NAME&name=HEX: the clients of one item, for the console
 ";
 
@@ -67,6 +68,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .route("/slow", get(activity::show_slow))
         .route("/view/{protocol}/clients", get(view::clients))
         .route("/view/{protocol}/item-clients", get(crate::item_clients::show))
+        .route("/view/{protocol}/largest", get(crate::sizes::show))
         .route("/view/{protocol}/resources/{kind}", get(view::resources));
     let operator = Router::new()
         .route("/snapshot", get(snapshot::send))
@@ -87,6 +89,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     let hosts = &shared.admin.hosts;
     let mounted =
         shared.mount.as_ref().map(|mount| mount.operator_routes().route_layer(from_fn(audit))).unwrap_or_default();
+    let commands = shared.mount.as_ref().map(|mount| mount.command_routes()).unwrap_or_default();
     // Probes and scrapes may use any host name.
     Router::new()
         .route("/", get(index))
@@ -103,6 +106,7 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
         .with_state(Arc::clone(shared))
         .merge(require(Role::Reader, hosts, explanations(shared)))
         .merge(require(Role::Operator, hosts, mounted))
+        .merge(require(Role::Monitor, hosts, commands))
 }
 
 /// `/NAME/why` of every protocol and service. They read the state, so they answer also where the protocol is not served.

@@ -34,6 +34,7 @@ use console::Console;
 pub use console::start;
 use context::Context;
 pub use login::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
+pub use pages::data::commands::messages as data;
 use refusal::{Answer, Refusal};
 use router::{Need, Routes, redirect};
 pub use settings::{Mode, Settings};

@@ -1,6 +1,7 @@
 //! Typed view of a protocol: its summary, problems, clients and resources, as plain data. The admin address turns them into JSON and
 //! metrics, and `conclave status` into text. Knows no route and no protocol.
 
+mod binary;
 pub mod browser;
 mod clients;
 mod item;
@@ -13,6 +14,7 @@ mod value;
 
 use std::sync::Arc;
 
+pub use binary::Binary;
 pub use browser::Browser;
 pub use item::{Client, Item, Resource, ResourceKind};
 pub use page::Page;

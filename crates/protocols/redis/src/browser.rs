@@ -96,7 +96,7 @@ impl Browser for RedisBrowser {
             return scan.finish_of(view.len(tables::SCRIPTS));
         }
         let table = if kind == DATABASES.name { tables::OTHER_KEYS } else { tables::KEYS };
-        list_keys(&view, table, &mut scan, query.searches_values());
+        list_keys(&view, table, &mut scan, query.needs_values());
         scan.finish_of(view.len(table))
     }
 

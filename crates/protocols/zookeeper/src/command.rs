@@ -17,6 +17,10 @@ const SWEEP: i32 = 4;
 const CONFIGURE: i32 = 5;
 const RECORD_LOGIN: i32 = 6;
 
+/// The opcode of a [`Command::Operate`] that restores nodes. No client can send it, and an older leader answers `Unimplemented`.
+/// Its body is a list of paths, each with the least value of its counter of creations, a list of `setACL` requests, and a `multi` request.
+pub(crate) const RESTORE: i32 = i32::MIN;
+
 /// A connection's binding to a session. It is valid until another connection takes the session over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SessionBinding {

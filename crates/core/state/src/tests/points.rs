@@ -68,6 +68,25 @@ fn before_the_upgrade_is_finished_a_compaction_is_written_as_older_releases_writ
 }
 
 #[test]
+fn a_time_leads_to_its_revision_while_the_history_shows_it() {
+    let mut state = State::new(&SPECS);
+    state.write_as(Formats::Fourth);
+    for (time, table) in [(200, KEPT), (300, EVENTS), (400, KEPT), (400, KEPT), (600, KEPT)] {
+        let mut transaction = state.begin(time);
+        transaction.put(table, b"key", b"", LeaseId::NONE);
+        transaction.finish();
+    }
+    assert_eq!([199, 200, 399, 400, 599, 900].map(|time| state.revision_at(KEPT, time).unwrap()), [0, 2, 2, 5, 5, 6]);
+
+    compact(&mut state, KEPT, 5);
+    state.reclaim(usize::MAX);
+    assert_eq!(
+        [399, 400].map(|time| state.revision_at(KEPT, time)),
+        [Err(HistoryError::Compacted { compacted: 5 }), Ok(5)]
+    );
+}
+
+#[test]
 fn a_new_history_has_one_point_again() {
     let mut state = written(Formats::Fourth);
     compact(&mut state, EVENTS, 4);

@@ -29,7 +29,7 @@ use axum::response::Response;
 pub(crate) use link::link_route;
 pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
 pub(crate) use open_sessions::OpenSession;
-pub(crate) use page::{give_back_attempt, take_attempt};
+pub(crate) use page::{give_back_attempt, session_of_command, take_attempt};
 pub(crate) use proxy::check as check_proxy_login;
 pub(crate) use sessions::{Session, Staff};
 

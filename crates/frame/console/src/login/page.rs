@@ -1,15 +1,16 @@
 //! Login page, the login with a password, and the logout. A protocol checks the passwords of its users.
 
+use std::sync::Arc;
 use std::time::Instant;
 
-use admin::Account;
+use admin::{Account, Role};
 use axum::http::{StatusCode, header};
 use frontend::audit::{Kind, Outcome};
 use frontend::view::browser::{BrowseErrorKind, Login, secure_console_url};
 use maud::{Markup, html};
 use tracing::{info, warn};
 
-use super::{Session, lock, open};
+use super::{Session, Staff, lock, open};
 use crate::html::{self, Page, Section, Tone};
 use crate::query::{Link, Query};
 use crate::router::check_token;
@@ -65,6 +66,29 @@ pub(super) async fn log_out(context: Context) -> Answer {
     }
     logins.set_cookie(&context.client, None, &mut response);
     Ok(response)
+}
+
+/// The session of one request of `conclave data`. It has the role of the link that its caller could ask for, or of its account.
+/// A user and a password in the form add a login to the protocol.
+pub(crate) async fn session_of_command(
+    context: &Context,
+    caller: &admin::Caller,
+    protocol: &str,
+) -> Result<Option<Arc<Session>>, Refusal> {
+    let ends = Instant::now() + context.console.settings.session_timeout;
+    let account = caller.account.clone().filter(|account| account.role == caller.role).map(Staff::from);
+    let staff = account.or_else(|| (caller.role == Role::Operator).then(Staff::operator));
+    let session = staff.map(|staff| Arc::new(Session::of_staff(None, staff, ends)));
+    if context.form.bytes("user").is_none() {
+        return Ok(session);
+    }
+
+    let login = check_password(&Context { session: session.clone(), ..context.clone() }, protocol).await?;
+    // A restore logs in for each batch. An operator has no need to guess: a backup shows all data.
+    if !login.is_verified && caller.role == Role::Operator {
+        give_back_attempt(context);
+    }
+    Ok(Some(Arc::new(Session::with_login(session.as_deref(), protocol, login, ends))))
 }
 
 /// The user and the password of the form.

@@ -13,6 +13,7 @@ use frontend::scoped_runtime::ScopedRuntime;
 use tokio::task::JoinSet;
 
 use super::{Client, Routes, redirect, site};
+use crate::pages::data::commands;
 use crate::query::{Link, Query};
 use crate::{Console, LINK_PATH, Mode, login, preferences};
 
@@ -35,6 +36,7 @@ const HEADERS: [(&str, &str); 4] = [
 struct Mounted {
     console: Arc<Console>,
     pages: Router,
+    commands: Router,
 }
 
 /// The state of [`enter`]. No task of the runtime holds it, so the runtime ends with the last listener.
@@ -46,8 +48,9 @@ struct Entry {
 /// These routes, which run on `runtime`.
 pub(crate) fn mount(console: Arc<Console>, routes: &Routes, runtime: ScopedRuntime) -> Arc<dyn Mount> {
     let entry = Arc::new(Entry { console: Arc::clone(&console), runtime });
+    let commands = commands::route(&console).route_layer(from_fn_with_state(Arc::clone(&entry), enter_command));
     let pages = Router::new().fallback_service(routes.router(&console)).layer(from_fn_with_state(entry, enter));
-    Arc::new(Mounted { console, pages })
+    Arc::new(Mounted { console, pages, commands })
 }
 
 impl Mount for Mounted {
@@ -79,10 +82,15 @@ impl Mount for Mounted {
         login::link_route(&self.console)
     }
 
+    fn command_routes(&self) -> Router {
+        self.commands.clone()
+    }
+
     fn index(&self) -> &'static [(&'static str, &'static str)] {
         &[
             (FOLDER, "web console"),
             (LINK_PATH, "POST makes a link that opens the console as an operator, like `conclave console`"),
+            (crate::data::PATH, "POST reads and changes the data of a protocol, for `conclave data`"),
         ]
     }
 }
@@ -104,6 +112,10 @@ async fn enter(State(entry): State<Arc<Entry>>, request: Request, next: Next) ->
     }
     headers.entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
+}
+
+async fn enter_command(State(entry): State<Arc<Entry>>, request: Request, next: Next) -> Response {
+    run(&entry.runtime, request, next).await
 }
 
 async fn route(entry: &Entry, mut request: Request, query: &Query, next: Next) -> Response {

@@ -16,6 +16,24 @@ super::words! {
     unknown_list(protocol, name): "{protocol} has no list \"{name}\".", "{protocol} 没有列表“{name}”。";
     log_in_to(protocol): "Log in to {protocol}", "登录 {protocol}";
 
+    // Sizes, and the restore of a folder.
+    SIZES: "Sizes", "占用空间";
+    ITEMS: "Items", "条目数";
+    FOLDER_SIZE: "Size of all items", "条目总大小";
+    OWN_ITEMS: "Items directly in this folder", "直接位于此目录的条目";
+    SIZES_ARE_CUT: "This is only a part of the sizes. The command conclave data du shows all.",
+        "这里只显示部分结果。命令 conclave data du 可显示全部。";
+    RESTORE_FOLDER: "Restore folder", "恢复目录";
+    MOMENT: "Moment before the deletion", "删除之前的时刻";
+    MOMENT_HINT: "Enter a span before now such as 10m, a time such as 2026-03-01T12:30:00Z, or a revision.",
+        "请输入距现在的时长（如 10m）、时间（如 2026-03-01T12:30:00Z）或修订号。";
+    RESTORE_FOLDER_EFFECT: "Items that exist stay as they are. Missing items come back as they were at:",
+        "现有条目保持不变。缺失的条目将恢复为以下时刻的状态：";
+    ITEMS_RESTORED: "Items that come back", "恢复的条目";
+    ITEMS_KEPT: "Items that keep a newer value", "保留较新值的条目";
+    ITEMS_LEASED: "Items of leases or sessions, which are left out", "属于租约或会话而被跳过的条目";
+    FOLDER_RESTORED: "The folder is restored.", "目录已恢复。";
+
     // Lists.
     NAME: "Name", "名称";
     EMPTY_NAME: "(empty name)", "（空名称）";

@@ -11,7 +11,9 @@ mod error;
 mod grid;
 mod listing;
 mod pattern;
+pub mod restore;
 mod scan;
+mod sizes;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -30,11 +32,13 @@ pub use grid::{Grid, GridChoice, GridMove, GridReplica, GridShard, GridWords, Re
 pub use listing::{Filter, Link, Listing, Query, Row, RowKind, Search};
 pub use pattern::Pattern;
 pub use scan::{Scan, Step};
+pub use sizes::{Grouping, Size, Sizes};
 pub use task::{
     Difference, Folder, Input, InputKind, Notice, Offer, Preview, SELECTION_MAX, Scope, Sentence, Task, TaskKind,
     TaskRequest, TaskResult,
 };
 
+use self::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use super::{ResourceKind, Text};
 use crate::BoxFuture;
 
@@ -144,6 +148,22 @@ pub trait Browser: Send + Sync {
         Box::pin(ready(Err(BrowseError::unsupported("changing data"))))
     }
 
+    /// One page of the items that the collection with [`Collection::can_restore`] had at a moment of its history.
+    fn saved(&self, _caller: &Caller, _moment: Moment, _query: &SavedQuery) -> BrowseResult<SavedPage> {
+        Err(BrowseError::unsupported("restoring a folder"))
+    }
+
+    /// The present state of each item. It only looks names up, so it may run on the protocol's runtime too.
+    fn compare(&self, _caller: &Caller, _items: &[Saved]) -> BrowseResult<Vec<Present>> {
+        Err(BrowseError::unsupported("restoring a folder"))
+    }
+
+    /// Writes the first items in one change, like [`Browser::change`]. Returns their number, which is at least 1.
+    /// Each must have its [`Saved::expected`] version.
+    fn restore<'a>(&'a self, _caller: &'a Caller, _items: &'a [Saved]) -> BoxFuture<'a, BrowseResult<usize>> {
+        Box::pin(ready(Err(BrowseError::unsupported("restoring a folder"))))
+    }
+
     /// The form of one of [`Collection::tasks`]. It may be empty. The console calls it before each step.
     fn inputs(&self, _caller: &Caller, _collection: &str, _request: &TaskRequest) -> BrowseResult<Vec<Input>> {
         Err(BrowseError::not_found("task"))
@@ -210,6 +230,10 @@ pub struct Collection {
     pub create_hint: Option<Text>,
     /// [`Browser::count`] and [`Change::DeleteFolder`] work.
     pub can_delete_folders: bool,
+    /// [`Browser::saved`], [`Browser::compare`] and [`Browser::restore`] work. A protocol has at most one such collection.
+    pub can_restore: bool,
+    /// All names start with the separator, so a command line may leave it out.
+    pub is_rooted: bool,
     /// The word for its top folders, such as "Namespace". The console offers them as a choice, and lists all items below one together.
     pub top_folders: Option<Text>,
     /// The filters of its list.
@@ -235,6 +259,8 @@ impl Collection {
             lists_deleted: false,
             create_hint: None,
             can_delete_folders: false,
+            can_restore: false,
+            is_rooted: false,
             top_folders: None,
             filters: &[],
             time_field: None,

@@ -16,7 +16,7 @@ use crate::wire::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUni
 use crate::wire::etcdserverpb::request_op::Request;
 use crate::wire::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 
-const KEY_CHANGED: &str = "the key has changed since you read it";
+pub(super) const KEY_CHANGED: &str = "the key has changed since you read it";
 
 pub(super) async fn change_keys(shared: &Shared, credentials: &Credentials, change: Change) -> BrowseResult<()> {
     let (compare, operation, conflict) = match change {
@@ -46,7 +46,7 @@ pub(super) async fn change_keys(shared: &Shared, credentials: &Credentials, chan
 }
 
 /// A missing key has the mod revision 0, which is no version's token.
-fn has_version(key: &Bytes, expected: Option<&str>) -> BrowseResult<Compare> {
+pub(super) fn has_version(key: &Bytes, expected: Option<&str>) -> BrowseResult<Compare> {
     let parse = |token: &str| token.parse::<i64>().ok().filter(|revision| *revision > 0);
     let revision =
         expected.map_or(Some(0), parse).ok_or_else(|| BrowseError::new(BrowseErrorKind::Conflict, KEY_CHANGED))?;

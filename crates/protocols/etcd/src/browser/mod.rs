@@ -9,12 +9,14 @@ mod error;
 mod keys;
 pub(crate) mod labels;
 mod leases;
+pub(crate) mod restore;
 mod watchers;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
+use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Folder, History,
     HistoryQuery, Input, Listing, Login, Preview, Query, SubjectTest, TaskRequest, TaskResult, readable_state,
@@ -49,6 +51,7 @@ const COLLECTIONS: &[Collection] = &[
         lists_deleted: true,
         create_hint: Some(Text::new("Any key, such as /app/settings", "任意键，例如 /app/settings")),
         can_delete_folders: true,
+        can_restore: true,
         time_field: Some("changed_unix_milliseconds"),
         searches_fields: false,
         ..Collection::new(KEYS, labels::KEYS)
@@ -199,6 +202,19 @@ impl Browser for EtcdBrowser {
     fn count(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
         let reader = self.key_reader(caller, collection, "deleting a folder")?;
         changes::count(&reader.state, &reader.caller, folder)
+    }
+
+    fn saved(&self, caller: &Caller, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        restore::from_history(&self.key_reader(caller, KEYS, "restoring")?, moment, query)
+    }
+
+    fn compare(&self, caller: &Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {
+        let reader = self.key_reader(caller, KEYS, "restoring")?;
+        items.iter().map(|item| restore::compare(&reader, item)).collect()
+    }
+
+    fn restore<'a>(&'a self, caller: &'a Caller, items: &'a [Saved]) -> BoxFuture<'a, BrowseResult<usize>> {
+        Box::pin(async move { restore::write(&self.0, &self.credentials(caller)?, items).await })
     }
 
     fn folder(&self, caller: &Caller, collection: &str, _: &[u8]) -> BrowseResult<Folder> {

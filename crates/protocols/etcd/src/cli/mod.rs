@@ -97,7 +97,8 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 }
 
 fn lock(key: Option<String>, token: Option<i64>, told: Option<String>) -> anyhow::Result<Lock> {
-    let key = key.context("missing lock: set --if-lock KEY or ETCD_LOCK_KEY")?;
+    let key =
+        key.context("missing lock: set --if-lock KEY or ETCD_LOCK_KEY. `conclave data put` writes without a lock")?;
     let token = match (token, told) {
         (Some(token), _) => token,
         (None, Some(told)) => {

@@ -3,6 +3,8 @@
 use std::ops::Bound;
 
 use frontend::live::load::LoadRules;
+use frontend::view::browser::BrowseResult;
+use frontend::view::browser::restore::{SavedPage, SavedQuery};
 use prost::Message as _;
 use state::{State, TableId, TableSpec};
 
@@ -34,6 +36,10 @@ impl LoadRules for EtcdLoadRules {
         let loaded = Settings::decode(loaded.unwrap_or_default()).ok()?;
         let revision = present.revision.max(loaded.revision).saturating_add(1);
         Some(Settings { revision, ..loaded }.encode_to_vec())
+    }
+
+    fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        Ok(crate::browser::restore::from_backup(backup, query))
     }
 
     fn consequences(&self) -> &'static str {

@@ -77,7 +77,7 @@ fn offer_applications(scan: &mut Scan<'_>, state: &State, scope: &Scope, query: 
 
 fn offer_instances(scan: &mut Scan<'_>, state: &State, query: &Query, application: &Application) -> ControlFlow<()> {
     let key = cursor_of(application);
-    let in_values = query.searches_values();
+    let in_values = query.needs_values();
     for entry in eureka::each_entry(state, application) {
         let cursor = [key.as_slice(), entry.registration.id.as_bytes()].concat();
         if cursor < query.start {

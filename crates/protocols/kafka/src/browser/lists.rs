@@ -104,7 +104,7 @@ impl Lister<'_, '_> {
         let tables = self.tables;
         let rights = self.rights;
         let prefix = self.scan.prefix().to_vec();
-        let is_searched = self.query.searches_values();
+        let is_searched = self.query.needs_values();
         self.each_topic(&prefix, |lister, name, id| {
             let (settings, work) = Work::of(|| is_searched.then(|| settings_text(tables, rights, name)).flatten());
             let describe = |_| topic_row(tables, name, id);

@@ -47,7 +47,7 @@ pub(super) fn list(view: &State, user: Option<&str>, query: &Query) -> Listing {
 }
 
 fn list_by_id(view: &State, user: Option<&str>, query: &Query) -> Listing {
-    let in_values = query.searches_values();
+    let in_values = query.needs_values();
     Tree::Configurations.list(view, user, query, |scan, found| {
         if found.is_deleted {
             return scan.offer_at(found.cursor, found.name, &[], |row| row.kind(RowKind::Deleted));
@@ -258,11 +258,11 @@ impl Target {
     }
 }
 
-fn invalid(message: &str) -> BrowseError {
+pub(super) fn invalid(message: &str) -> BrowseError {
     BrowseError::new(BrowseErrorKind::Invalid, message)
 }
 
-fn invalid_name() -> BrowseError {
+pub(super) fn invalid_name() -> BrowseError {
     invalid("invalid name: use NAMESPACE/GROUP/DATAID")
 }
 

@@ -10,11 +10,13 @@ mod locks;
 mod namespaces;
 mod naming;
 mod naming_tasks;
+pub(crate) mod restore;
 mod subjects;
 mod tasks;
 mod tree;
 
 use frontend::BoxFuture;
+use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, ItemClients,
     Listing, Login, Query, readable_state,
@@ -40,6 +42,7 @@ const COLLECTIONS: &[Collection] = &[
     Collection {
         has_history: true,
         lists_deleted: true,
+        can_restore: true,
         create_hint: Some(Text::new(
             "NAMESPACE/GROUP/DATAID, such as public/DEFAULT_GROUP/app.yaml",
             "命名空间/分组/Data ID，例如 public/DEFAULT_GROUP/app.yaml",
@@ -193,6 +196,19 @@ impl Browser for Shared {
         }
         let (key, variant) = configs::readable(self, &caller, &query.name)?;
         history::page(&caller.member.view(), &key, &variant, query)
+    }
+
+    fn saved(&self, caller: &browser::Caller, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        restore::from_history(self, &identify(self, caller)?, moment, query)
+    }
+
+    fn compare(&self, caller: &browser::Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {
+        let caller = identify(self, caller)?;
+        items.iter().map(|item| restore::compare(self, &caller, item)).collect()
+    }
+
+    fn restore<'a>(&'a self, caller: &'a browser::Caller, items: &'a [Saved]) -> BoxFuture<'a, BrowseResult<usize>> {
+        Box::pin(async move { restore::write(self, &identify(self, caller)?, &items[0]).await.map(|()| 1) })
     }
 
     fn may_open(&self, caller: &browser::Caller, collection: &str) -> bool {

@@ -79,7 +79,7 @@ pub(super) fn json(metadata: &Metadata) -> Vec<u8> {
 
 /// The value for a scan. It is empty unless the search needs it.
 fn searched(query: &Query, metadata: &Metadata) -> Vec<u8> {
-    if query.searches_values() { json(metadata) } else { Vec::new() }
+    if query.needs_values() { json(metadata) } else { Vec::new() }
 }
 
 /// The work of decoding metadata, in the bytes of a scan's budget.

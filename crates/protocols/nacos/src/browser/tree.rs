@@ -126,7 +126,7 @@ impl Tree {
     }
 
     /// The start of the keys of all items whose names begin with `prefix`. Other items may have it too.
-    fn key_prefix(self, prefix: &[u8]) -> Vec<u8> {
+    pub(super) fn key_prefix(self, prefix: &[u8]) -> Vec<u8> {
         let segments = if self == Tree::Instances { 4 } else { 3 };
         let mut parts: Vec<&[u8]> = prefix.splitn(segments, |byte| *byte == b'/').take(3).collect();
         // The public namespace has the empty key, so a part of a namespace's name selects no range.

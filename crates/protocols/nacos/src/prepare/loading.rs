@@ -3,6 +3,8 @@
 use std::ops::Bound;
 
 use frontend::live::load::LoadRules;
+use frontend::view::browser::BrowseResult;
+use frontend::view::browser::restore::{SavedPage, SavedQuery};
 use state::{LeaseId, State, TableId};
 
 use crate::tables::accounts::{ACCOUNTS, ADMINISTRATOR, user_key};
@@ -38,6 +40,10 @@ impl LoadRules for Loading {
             _ => false,
         };
         stays.then(|| present.to_vec())
+    }
+
+    fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        Ok(crate::browser::restore::from_backup(backup, query))
     }
 
     fn consequences(&self) -> &'static str {

@@ -23,7 +23,7 @@ use crate::wire::{Access, Identity, MultiReply, OpCode, Reader, RequestHeader, S
 const SESSION_TIMEOUT_MILLISECONDS: i32 = 30_000;
 
 /// The version in a request that every node has.
-const ANY_VERSION: i32 = -1;
+pub(super) const ANY_VERSION: i32 = -1;
 /// The flags of a persistent node.
 const PERSISTENT: i32 = 0;
 
@@ -43,11 +43,11 @@ const ANY_STAT: Stat = Stat {
 };
 
 /// The operations of a `multi` request. They have the same headers as the results in its reply.
-type Multi = MultiReply;
+pub(super) type Multi = MultiReply;
 
 /// The kind of a change, for the text of a refusal.
 #[derive(Clone, Copy)]
-enum Kind {
+pub(super) enum Kind {
     Create,
     SetData,
     Delete,
@@ -66,7 +66,7 @@ pub(super) async fn change(shared: &Arc<Shared>, caller: &Caller, change: Change
         plan(&Rights::new(&view.state, &planner, &planner_identities), &change, limit)
     });
     let (kind, body) = planned.await.map_err(|error| BrowseError::new(Unavailable, error))??;
-    let code = submit(shared, caller, &identities, &body).await?;
+    let code = submit(shared, caller, &identities, OpCode::Multi.number(), &body).await?;
     if code == Code::QuotaExceeded.number() {
         shared.counters.note_quota_error(quota::namespace(OpCode::Multi, &body).as_deref().unwrap_or_default());
     }
@@ -123,15 +123,20 @@ fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<(Kin
         Change::Act { .. } => return Err(BrowseError::not_found("action")),
     };
     let body = multi.finish();
-    let bytes = RequestHeader::BYTES + body.len();
+    check_size(body.len(), limit)?;
+    Ok((kind, body))
+}
+
+pub(super) fn check_size(body_bytes: usize, limit: usize) -> BrowseResult<()> {
+    let bytes = RequestHeader::BYTES + body_bytes;
     if bytes > limit {
         let message = format!("the request has at least {bytes} bytes: zookeeper.max_request_bytes is {limit}");
         return Err(BrowseError::new(TooLarge, message));
     }
-    Ok((kind, body))
+    Ok(())
 }
 
-fn valid_path(name: &[u8]) -> BrowseResult<&str> {
+pub(super) fn valid_path(name: &[u8]) -> BrowseResult<&str> {
     let invalid = |reason: &str| BrowseError::new(Invalid, format_args!("invalid path: {reason}"));
     let path = str::from_utf8(name).map_err(|_| invalid("a path is UTF-8"))?;
     path::validate(path).map(|()| path).map_err(invalid)
@@ -158,7 +163,7 @@ fn first_access(rights: &Rights<'_>, path: &str) -> BrowseResult<Vec<Access>> {
 }
 
 /// Adds the condition that the node has this version token. Returns its path.
-fn check_version<'a>(multi: &mut Multi, name: &'a [u8], expected: &str) -> BrowseResult<&'a str> {
+pub(super) fn check_version<'a>(multi: &mut Multi, name: &'a [u8], expected: &str) -> BrowseResult<&'a str> {
     let path = valid_path(name)?;
     let modified_zxid = parse_zxid(expected).ok_or_else(changed)?;
     check_stat(multi, path, &Stat { modified_zxid, ..ANY_STAT });
@@ -193,7 +198,13 @@ fn delete_children(
 }
 
 /// Opens a session, has the leader decide the request, and closes the session. Returns the code of the operation that failed, or 0.
-async fn submit(shared: &Shared, caller: &Caller, identities: &[Identity], body: &[u8]) -> BrowseResult<i32> {
+pub(super) async fn submit(
+    shared: &Shared,
+    caller: &Caller,
+    identities: &[Identity],
+    opcode: i32,
+    body: &[u8],
+) -> BrowseResult<i32> {
     let handle = shared.handle.connection(PROTOCOL);
     let decide = |request: Bytes| {
         let pending = handle.submit(PROTOCOL, StreamId::NONE, request);
@@ -207,7 +218,7 @@ async fn submit(shared: &Shared, caller: &Caller, identities: &[Identity], body:
     let Ok(AttachedSession { binding, .. }) = AttachedSession::decode(&opened.body) else { return Ok(opened.code) };
     shared.initialize_config_node().await;
 
-    let decided = decide(Command::encode_operation(binding, OpCode::Multi.number(), identities, body)).await;
+    let decided = decide(Command::encode_operation(binding, opcode, identities, body)).await;
     let closed = decide(Command::encode_operation(binding, OpCode::CloseSession.number(), &[], &[]));
     // The request to close is queued already. After a failure it may wait for a leader, which the caller need not do.
     let reply = decided?;
@@ -236,7 +247,7 @@ fn first_failure(results: &[u8]) -> Option<i32> {
     std::iter::from_fn(next).find(|code| *code != Code::Ok.number())
 }
 
-fn refusal(caller: &Caller, kind: Kind, number: i32) -> BrowseError {
+pub(super) fn refusal(caller: &Caller, kind: Kind, number: i32) -> BrowseError {
     let is = |code: Code| code.number() == number;
     let (error, message) = match kind {
         Kind::Create if is(Code::NoAuth) => return denied(caller, "CREATE on the parent"),
@@ -256,7 +267,7 @@ fn refusal(caller: &Caller, kind: Kind, number: i32) -> BrowseError {
     BrowseError::new(error, message)
 }
 
-fn changed() -> BrowseError {
+pub(super) fn changed() -> BrowseError {
     BrowseError::new(Conflict, "BadVersion: another client has changed or deleted the node since it was read")
 }
 

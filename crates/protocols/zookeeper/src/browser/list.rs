@@ -43,7 +43,7 @@ pub(super) fn list(rights: &Rights<'_>, asked: &Query) -> BrowseResult<Listing> 
     rights.require_read(parent)?;
 
     let children = [&path::children_prefix(parent)[..], name].concat();
-    let is_plain = !query.is_selective();
+    let is_plain = !query.is_selective() && !query.is_flat;
     if asked.folder.is_empty() && query.prefix.is_empty() && is_plain && rights.tree().node(path::ROOT).is_some() {
         // This cursor is before the keys of all children.
         _ = lister
@@ -146,7 +146,7 @@ impl<'a> Lister<'a> {
     fn offer(&mut self, key: &[u8], row: &state::Row) -> ControlFlow<()> {
         let rights = self.rights;
         let path = path::from_node_key(key);
-        let is_searched = self.query.searches_values() && rights.may(&path, READ);
+        let is_searched = self.query.needs_values() && rights.may(&path, READ);
         let data = NodeValue::parse(row.value()).data.filter(|_| is_searched).unwrap_or_default();
         let flow = self
             .scan

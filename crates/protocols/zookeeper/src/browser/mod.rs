@@ -7,13 +7,16 @@ mod list;
 mod login;
 mod node;
 mod resources;
+mod restore;
 mod rights;
+pub(crate) mod saved;
 mod sessions;
 
 use std::future::ready;
 use std::sync::Arc;
 
 use frontend::BoxFuture;
+use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     BrowseError, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery, Listing, Login, Query,
     readable_state,
@@ -40,6 +43,8 @@ const COLLECTIONS: &[Collection] = &[
              若该节点曾被删除且你当时有读取权限，则恢复其原有的 ACL。",
         )),
         can_delete_folders: true,
+        can_restore: true,
+        is_rooted: true,
         time_field: Some("modified_unix_milliseconds"),
         searches_fields: false,
         ..Collection::new(ZNODES, Text::new("Nodes", "节点"))
@@ -117,6 +122,18 @@ impl Browser for ZooKeeperBrowser {
     fn count(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
         require_znodes(collection, "deleting a folder")?;
         self.with_rights(caller, |rights| change::count(rights, change::folder_path(folder)?))
+    }
+
+    fn saved(&self, caller: &Caller, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        self.with_rights(caller, |rights| saved::from_history(rights, moment, query))
+    }
+
+    fn compare(&self, caller: &Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {
+        self.with_rights(caller, |rights| items.iter().map(|item| restore::compare(rights, item)).collect())
+    }
+
+    fn restore<'a>(&'a self, caller: &'a Caller, items: &'a [Saved]) -> BoxFuture<'a, BrowseResult<usize>> {
+        Box::pin(restore::write(&self.0, caller, items))
     }
 
     fn change<'a>(

@@ -56,6 +56,11 @@ impl<'a> Rights<'a> {
         if self.may(path, permission::READ) { Ok(()) } else { Err(denied(self.caller, "READ on the node")) }
     }
 
+    /// The refusal for a missing permission.
+    pub(super) fn denied(&self, permission: &str) -> BrowseError {
+        denied(self.caller, permission)
+    }
+
     /// The first revision from which every ACL of the path lets the caller read. It is 0 if no kept ACL denies that.
     /// Older changes stay hidden, because clients often write a secret first and set its ACL afterwards.
     pub(super) fn readable_from(&self, path: &str) -> u64 {

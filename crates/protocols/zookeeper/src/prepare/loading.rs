@@ -1,6 +1,8 @@
 //! Rules of `conclave snapshot load` for ZooKeeper's rows. Knows no step of a load.
 
 use frontend::live::load::LoadRules;
+use frontend::view::browser::BrowseResult;
+use frontend::view::browser::restore::{SavedPage, SavedQuery};
 use state::{LeaseId, State, TableSpec};
 
 use super::{PROTOCOL, session};
@@ -28,6 +30,10 @@ impl LoadRules for Loading {
                 transaction.finish();
             }
         }
+    }
+
+    fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        crate::browser::saved::from_backup(backup, query)
     }
 
     fn consequences(&self) -> &'static str {

@@ -24,7 +24,7 @@ use state::{LeaseId, TableSpec, Transaction};
 
 pub(crate) use keeper::REMOVED_MAX;
 
-use crate::command::{Command, CommandReply};
+use crate::command::{Command, CommandReply, RESTORE};
 use crate::error::Code;
 use crate::settings::Rules;
 use crate::tables::{self, Tree};
@@ -109,6 +109,9 @@ impl ZooKeeper {
                 session::check_binding(Tree(transaction.state()), binding)?;
                 if body.len() + ROW_GROWTH_BYTES > transaction.state().max_row_bytes() {
                     return Err(Code::BadArguments);
+                }
+                if opcode == RESTORE {
+                    return WriteContext::new(transaction, &self.rules, binding.session, &identities).restore(body);
                 }
                 let opcode = OpCode::from_number(opcode).ok_or(Code::Unimplemented)?;
                 if opcode == OpCode::CloseSession {

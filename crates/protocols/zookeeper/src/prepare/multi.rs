@@ -4,8 +4,10 @@ use bytes::Bytes;
 
 use super::WriteContext;
 use crate::error::Code;
-use crate::tables::NODES;
-use crate::wire::{CreateRequest, Mode, MultiReply, OpCode, Operation, Operations, Reader};
+use crate::tables::{Children, NODES};
+use crate::wire::{
+    CreateRequest, Mode, MultiReply, OpCode, Operation, Operations, Reader, SetAccessRequest, permission,
+};
 
 /// A few bytes of a request can stand for a long access list, or have a subtree counted for its quota. So a transaction is refused
 /// once it has written or read this much, and more for each byte of the request and each node of the state.
@@ -13,10 +15,46 @@ pub(super) const WRITTEN_BYTES_MAX: u64 = 16 << 20;
 pub(super) const READ_ROWS_MAX: u64 = 1 << 18;
 pub(super) const WORK_PER_BYTE: u64 = 8;
 
+/// The length of a path, and a number.
+const ELEMENT_BYTES_MIN: usize = 8;
+
 impl WriteContext<'_, '_> {
     /// Decides a transaction. One that fails is still answered with a list: success for what came before the
     /// failure, its code for the operation that failed, and "not tried" for all after it.
     pub(super) fn multi(&mut self, body: &[u8]) -> Result<Bytes, Code> {
+        self.perform_all(body).map(|(reply, _)| reply)
+    }
+
+    /// Decides a [`crate::command::RESTORE`]. After its transaction, it sets ACLs, and raises the counters that number sequential nodes.
+    pub(super) fn restore(&mut self, body: &[u8]) -> Result<Bytes, Code> {
+        let mut reader = Reader::new(body);
+        let mut counters =
+            reader.vector(ELEMENT_BYTES_MIN, |reader| Ok((reader.string()?, reader.int()?.cast_unsigned())))?;
+        let lists = reader.vector(ELEMENT_BYTES_MIN, SetAccessRequest::read)?;
+        // A counter that overflows breaks the order of other clients' locks. So the right to create children is not enough.
+        counters.retain(|(path, _)| self.tree().node(path).is_none() || self.permit(path, permission::ADMIN).is_ok());
+
+        let before = self.transaction.savepoint();
+        let (reply, has_succeeded) = self.perform_all(reader.rest())?;
+        if !has_succeeded {
+            return Ok(reply);
+        }
+        if let Err(code) = lists.iter().try_for_each(|request| self.set_access(request).map(drop)) {
+            self.transaction.rollback(&before);
+            return Err(code);
+        }
+
+        for (path, creations) in counters {
+            let children = self.tree().children(&path);
+            if children.creations < creations && self.tree().node(&path).is_some() {
+                self.put_children(&path, Children { creations, ..children });
+            }
+        }
+        Ok(reply)
+    }
+
+    /// Returns the reply, and whether all operations have succeeded.
+    fn perform_all(&mut self, body: &[u8]) -> Result<(Bytes, bool), Code> {
         let Operations(operations) = Operations::read(&mut Reader::new(body))?;
         if operations.iter().any(is_unreadable) {
             return Err(Code::MarshallingError);
@@ -28,7 +66,7 @@ impl WriteContext<'_, '_> {
         for (position, operation) in operations.iter().enumerate() {
             if let Err(code) = self.perform(operation, &mut reply) {
                 self.transaction.rollback(&before);
-                return Ok(failed(operations.len(), position, code));
+                return Ok((failed(operations.len(), position, code), false));
             }
             let work = self.transaction.work();
             if work.bytes_written > bytes_max || work.rows_read > rows_max {
@@ -36,7 +74,7 @@ impl WriteContext<'_, '_> {
                 return Err(Code::BadArguments);
             }
         }
-        Ok(reply.finish())
+        Ok((reply.finish(), true))
     }
 
     fn perform(&mut self, operation: &Operation<'_>, reply: &mut MultiReply) -> Result<(), Code> {

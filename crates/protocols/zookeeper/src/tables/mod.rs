@@ -150,7 +150,7 @@ impl Children {
         value
     }
 
-    fn parse(value: &[u8]) -> Children {
+    pub(crate) fn parse(value: &[u8]) -> Children {
         let half = |at: usize| u32::from_le_bytes(value[at..at + 4].try_into().expect("four bytes"));
         Children { creations: half(0), count: half(4) }
     }

@@ -25,8 +25,14 @@ pub(super) struct Patience {
     #[arg(long)]
     wait: bool,
     /// Stop waiting after this time, with exit code 1. The moves go on
-    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    #[arg(long, value_name = "TIME", requires = "wait", value_parser = whole_seconds)]
     timeout: Option<u64>,
+}
+
+/// A time such as `2m`, or a number of seconds.
+fn whole_seconds(text: &str) -> Result<u64, &'static str> {
+    let of_time = || settings::translation::milliseconds(text).map(|milliseconds| milliseconds.div_ceil(1000));
+    text.parse().ok().or_else(of_time).ok_or("use a time such as 90s or 2m")
 }
 
 /// The meaning of a new spec.

@@ -84,6 +84,8 @@ pub const PAGES: &[Page] = &[
     of_sample("preview", EDITOR, &[TYPING, Step::Follow("#preview")]),
     of_sample("conflict", EDITOR, &[TYPING, Step::Outdate, Step::Follow("#preview")]),
     of_sample("delete", KEY, &[Step::Follow("#delete")]),
+    of_sample("sizes", FOLDER, &[Step::Follow("#folder-sizes")]),
+    of_sample("restore-folder", FOLDER, &[Step::Follow("#restore-folder")]),
     of_sample("delete-folder", FOLDER, &[Step::Follow("#delete-folder")]),
     of_sample("etcd-lease", LEASES, &[FIRST_ROW]),
     of_sample("zookeeper-node", "item?protocol=zookeeper&collection=znodes&name=/jobs/leader", &[]),

@@ -121,10 +121,8 @@ fn what_is_no_backup_or_no_admin_address_is_named_with_the_next_step() {
         }
     }
     let url = format!("http://{}", member.admin);
-    let list = format!("{0},{0}", member.admin);
-    for (address, words) in
-        [(url.as_str(), "without http://"), ("127.0.0.1", "use host:port"), (&list, "repeat --admin")]
-    {
+    well(&["member", "list", "--admin", &format!("{0},{0}", member.admin)]);
+    for (address, words) in [(url.as_str(), "without http://"), ("127.0.0.1:admin", "--admin 127.0.0.1:admin")] {
         for command in [&["member", "list"][..], &["snapshot", "save", &path("output")]] {
             let errors = refused(&[command, &["--admin", address]].concat());
             assert!(errors.contains(words), "{errors}");

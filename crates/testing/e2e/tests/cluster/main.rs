@@ -12,6 +12,7 @@ mod browser;
 mod chart;
 mod console;
 mod console_overview;
+mod data;
 mod dev;
 mod disks;
 mod etcd;

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
+use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::run;
+use conclave_e2e::process::{Process, run};
 use conclave_e2e::{admin, binary, free_addresses};
+use rustix::process::Signal;
 use serde_json::Value;
 use test_kit::wait_until;
 
@@ -18,6 +20,7 @@ const EXAMPLE: &str = include_str!("../../../../../packaging/conclave.toml");
 const MONITORING: &str = include_str!("../../../../../docs/monitoring.md");
 const FIRST_CLUSTER: &str = include_str!("../../../../../docs/first-cluster.md");
 const DOCKERFILE: &str = include_str!("../../../../../packaging/Dockerfile");
+const COMPOSE: &str = include_str!("../../../../../packaging/compose.yaml");
 const UNIT: &str = include_str!("../../../../../packaging/conclave.service");
 
 /// How the names of metrics begin.
@@ -155,6 +158,45 @@ fn the_unit_makes_the_data_folder_of_the_example() {
     assert_eq!(value(EXAMPLE, "data = "), format!("/var/lib/{}", value(UNIT, "StateDirectory=")));
 }
 
+/// The container's command with the variables of the compose file, at a loopback address that no other test has.
+#[test]
+fn the_variables_of_the_compose_file_start_a_member_whose_admin_routes_need_a_secret() {
+    const HOST: &str = "127.95.0.1";
+    assert!(COMPOSE.contains(concat!("image: localhost/conclave:", env!("CARGO_PKG_VERSION"), "\n")));
+    let folder = tempfile::tempdir().unwrap();
+    let container = |words: &[&str], data: &str| {
+        let variables = COMPOSE.lines().filter_map(|line| line.trim().split_once(": "));
+        let variables = variables.filter(|(name, _)| name.starts_with("CONCLAVE_"));
+        let mut command = Command::new(binary());
+        command.args(words).envs(variables.map(|(name, value)| (name, value.trim_matches('"'))));
+        command.env("CONCLAVE_DEV_HOST", HOST).env("CONCLAVE_DEV_ADVERTISE", HOST);
+        command.env("CONCLAVE_DEV_SET", test_kit::PATIENT.join(";"));
+        command
+            .env("CONCLAVE_CONFIG", folder.path().join("none.toml"))
+            .env("CONCLAVE_DEV_DATA", folder.path().join(data));
+        command
+    };
+    let exec = |words: &[&str]| run(&mut container(words, "dev"), "").unwrap();
+    let parent = std::process::id().to_string();
+    let mut dev = Process::start("the container", &mut container(&["container", "--parent", &parent], "dev")).unwrap();
+    dev.wait_for_line("the welcome", |line| line.ends_with("Ctrl-C stops all members.")).unwrap();
+    wait_until("its health", || exec(&["container", "health"]).success);
+
+    assert!(exec(&["data", "put", "etcd/greeting", "hello"]).success);
+    assert_eq!(etcdctl(&format!("{HOST}:2379"), &["get", "greeting", "--print-value-only"], "").unwrap(), "hello\n");
+    assert!(std::net::TcpStream::connect((HOST, 6379)).is_err(), "Redis is not among the protocols");
+    for path in ["/snapshot", "/view/etcd/resources/keys", "/console/data?protocol=etcd"] {
+        assert_eq!(admin::get(&format!("{HOST}:7281"), path).unwrap().0, 403, "{path}");
+    }
+    let anonymous = exec(&["data", "get", "etcd/greeting", "--admin", HOST]);
+    assert!(anonymous.errors.contains("permission denied"), "{anonymous:?}");
+
+    let second = run(&mut container(&["container"], "second"), "").unwrap();
+    assert!(second.errors.contains("have no login") && second.errors.contains("already in use"), "{second:?}");
+    dev.signal(Signal::TERM).unwrap();
+    assert!(dev.ended().unwrap().0.success());
+}
+
 /// One member of the example has no quorum, and does not listen on 127.0.0.1.
 #[test]
 fn the_health_check_of_the_image_works_with_the_example() {
@@ -170,8 +212,8 @@ fn the_health_check_of_the_image_works_with_the_example() {
     std::fs::write(&file, &text).unwrap();
     let words: Vec<String> =
         serde_json::from_str(value(DOCKERFILE, "HEALTHCHECK ").split_once("CMD ").unwrap().1).unwrap();
-    let ask = |words: &[String]| run(Command::new(binary()).args(words).arg(&file), "").unwrap();
-    let check = &words[1..words.len() - 1];
+    let ask = |words: &[String]| run(Command::new(binary()).args(words).env("CONCLAVE_CONFIG", &file), "").unwrap();
+    let check = &words[1..];
     let before = ask(check);
     assert!(before.code == Some(1) && before.errors.contains("m1 is not alive"), "{before:?}");
 
@@ -179,6 +221,6 @@ fn the_health_check_of_the_image_works_with_the_example() {
     wait_until("its start", || member.log().lines().any(|line| line.contains("started") && line.contains("ports")));
     let alive = ask(check);
     assert!(alive.success && alive.output.starts_with("m1 is alive"), "{alive:?}");
-    let ready = ask(&["health".to_owned(), "--config".to_owned()]);
+    let ready = ask(&["health".to_owned()]);
     assert!(ready.code == Some(1) && ready.errors.contains("m1 is not ready"), "{ready:?}");
 }

@@ -5,7 +5,7 @@ use conclave_e2e::ensemble::Ensemble;
 use test_kit::wait_until;
 use zookeeper_client::{Acls, CreateMode};
 
-use crate::storage::{diary, wait_for_words};
+use crate::storage::{conclave, diary, wait_for_words};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
@@ -20,6 +20,13 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
         nodes += 1;
     }
     assert_eq!(nodes, 41, "ZooKeeper alone can use the whole quota");
+
+    let status = || conclave(&["status", "--admin", &member.admin]).output;
+    wait_for_words(
+        "status",
+        status,
+        &["The data take 1.9 MiB of 2.0 MiB.", "The largest prefixes: zookeeper// (1.9 MiB)"],
+    );
 
     let mut etcd = etcd_client::Client::connect([&member.etcd], None).await.unwrap();
     etcd.put("a", vec![7; 80_000], None).await.unwrap();

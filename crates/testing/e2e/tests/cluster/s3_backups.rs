@@ -43,7 +43,7 @@ fn start_encrypted(server: &S3Server, count: usize) -> (Ensemble, String) {
 }
 
 /// Waits until the backup has all that the member has applied.
-fn wait_for_backup(member: &Member) {
+pub(crate) fn wait_for_backup(member: &Member) {
     // The status is published from time to time, so it may still lack the last write.
     let wanted = Some(revision(member));
     let report = admin::ask_until(&member.admin, "the revision", |report| report["revision"].as_u64() >= wanted);

@@ -17,7 +17,7 @@ use crate::words::{Text, data as words};
 use crate::{Answer, Context, Refusal, redirect};
 
 /// The page that asks for a confirmation.
-struct Question {
+pub(super) struct Question {
     title: Text,
     /// The effect of the change.
     content: Markup,
@@ -29,11 +29,11 @@ struct Question {
 }
 
 impl Question {
-    fn new(title: Text, content: Markup, action: Link, cancel: Link) -> Question {
+    pub(super) fn new(title: Text, content: Markup, action: Link, cancel: Link) -> Question {
         Question { title, content, action, controls: html! {}, cancel, is_deletion: false }
     }
 
-    fn show(self, place: &Place, name: &[u8]) -> Answer {
+    pub(super) fn show(self, place: &Place, name: &[u8]) -> Answer {
         let title = place.say(self.title);
         let button = if self.is_deletion { html::danger_button(title) } else { html::button(title) };
         let controls = html! { (self.controls) div.row id="confirm" { (button) (place.button("cancel", &self.cancel, words::CANCEL)) } };

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use super::place::{NAME_BYTES_MAX, Place};
 use super::protocol::Protocol;
-use super::{choices, index, rows, task};
+use super::{choices, index, rows, sizes, task};
 use crate::html::{self, Tone};
 use crate::query::Link;
 use crate::words::{Text, data as words, tasks};
@@ -69,7 +69,10 @@ pub(super) async fn show(context: Context) -> Answer {
     let list = List::of(&place)?;
     let searches_values = list.mode == Mode::Values && !list.find.is_empty();
     let caller = if searches_values { place.value_caller()? } else { place.caller()? };
-    let Found { listing, offers, top } = list.scan(caller.clone()).await?;
+    let Found { mut listing, offers, top } = list.scan(caller.clone()).await?;
+    if list.find.is_empty() {
+        sizes::add_to(&mut listing, &place, &caller, list.folder).await;
+    }
 
     let query = &place.context().query;
     let read = query.number::<u64>("read").unwrap_or(0).saturating_add(listing.rows_read);
@@ -154,6 +157,7 @@ impl<'a> List<'a> {
             searches_fields: place.collection.searches_fields,
             filter: self.filter,
             newest_by: self.newest_by,
+            grouping: None,
         };
         let turn =
             if query.is_selective() { Some(place.turn().await.map_err(|error| place.refusal(&error))?) } else { None };
@@ -208,6 +212,10 @@ impl<'a> List<'a> {
                 (place.button("create", &place.folder_link("create", self.folder), words::CREATE))
             }
             @for task in choices::tasks(place, offers, false) { (task::button(place, task, place.folder_link("task", self.folder))) }
+            @if sizes::has_page(place) { (place.button("folder-sizes", &place.folder_link("sizes", self.folder), words::SIZES)) }
+            @if may_change && collection.can_restore {
+                (place.button("restore-folder", &place.folder_link("restore-folder", self.folder), words::RESTORE_FOLDER))
+            }
             @if may_change && collection.can_delete_folders && !self.folder.is_empty() {
                 (place.button("delete-folder", &place.folder_link("delete-folder", self.folder), words::DELETE_FOLDER))
             }

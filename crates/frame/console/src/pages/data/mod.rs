@@ -7,6 +7,8 @@
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
 //! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
+//! | `sizes`, `restore` | the sizes of folders; the restore of a folder from the history |
+//! | `commands` | the same reads and changes as JSON, for `conclave data` |
 //! | `task` | the tasks of a protocol, with inputs and a preview |
 //! | `editor`, `syntax` | colours and drafts in the browser; the checks of YAML, JSON, XML, TOML and properties |
 //! | `rows`, `value` | tables of rows; values and their differences as HTML |
@@ -14,6 +16,7 @@
 
 mod choices;
 mod clients;
+pub(crate) mod commands;
 mod confirm;
 mod diff;
 mod edit;
@@ -28,7 +31,9 @@ mod list;
 mod notation;
 mod place;
 mod protocol;
+mod restore;
 pub(crate) mod rows;
+mod sizes;
 mod syntax;
 mod task;
 #[cfg(test)]
@@ -44,6 +49,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.page("download", Need::Data, item::download);
     routes.page("history", Need::Data, history::list);
     routes.page("version", Need::Data, history::version);
+    routes.page("sizes", Need::Data, sizes::show);
     routes.page("explain", Need::Data, explain::show);
 
     routes.page("edit", Need::Data, edit::edit);
@@ -58,6 +64,8 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.change("delete-confirmed", Need::Data, confirm::delete);
     routes.page("delete-folder", Need::Data, confirm::ask_delete_folder);
     routes.change("delete-folder-confirmed", Need::Data, confirm::delete_folder);
+    routes.page("restore-folder", Need::Data, restore::ask);
+    routes.change("restore-folder-confirmed", Need::Data, restore::confirmed);
     routes.page("action", Need::Data, confirm::ask_action);
     routes.change("action-confirmed", Need::Data, confirm::action);
 

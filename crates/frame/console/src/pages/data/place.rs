@@ -334,7 +334,7 @@ impl Place {
     }
 }
 
-fn meaning(kind: BrowseErrorKind) -> (StatusCode, Text) {
+pub(super) fn meaning(kind: BrowseErrorKind) -> (StatusCode, Text) {
     match kind {
         BrowseErrorKind::LoginNeeded => (StatusCode::FORBIDDEN, words::LOGIN_NEEDED),
         BrowseErrorKind::NotAllowed => (StatusCode::FORBIDDEN, words::NOT_ALLOWED),

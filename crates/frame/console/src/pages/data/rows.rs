@@ -106,7 +106,8 @@ pub(super) fn label(protocol: &Protocol, name: &str) -> String {
 
 /// The label of a figure or a field. Without one, its name stands in.
 pub(crate) fn label_in(language: Language, labels: frontend::view::Labels, name: &str) -> String {
-    if let Some(label) = labels.field(name) {
+    let own = [("items", words::ITEMS), ("folder_bytes", words::FOLDER_SIZE)].into_iter().find(|(own, _)| *own == name);
+    if let Some(label) = labels.field(name).or(own.map(|(_, label)| label)) {
         return language.of(label).to_owned();
     }
     UNITS.iter().find_map(|unit| name.strip_suffix(unit)).unwrap_or(name).replace('_', " ")

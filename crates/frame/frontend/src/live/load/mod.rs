@@ -37,6 +37,8 @@ pub(super) use request::{is_essential, is_load};
 pub use send::{Loaded, Progress, Source, check_row_sizes, load, staged_bytes};
 
 use super::{Stage, import_status};
+use crate::view::browser::restore::{SavedPage, SavedQuery};
+use crate::view::browser::{BrowseError, BrowseResult};
 
 /// The first version of the peer protocol whose members can load.
 pub const PEER_VERSION: u16 = 7;
@@ -71,6 +73,14 @@ pub trait LoadRules: Send + Sync {
 
     /// The import or load of another protocol has skipped this many revisions.
     fn note_skipped_revisions(&self, _transaction: &mut Transaction<'_>, _skipped: u64) {}
+
+    /// One page of the items of a backup, for `conclave data restore`. The leader never calls it.
+    ///
+    /// # Errors
+    /// The protocol restores no single items, or the prefix is invalid.
+    fn saved(&self, _backup: &State, _query: &SavedQuery) -> BrowseResult<SavedPage> {
+        Err(BrowseError::unsupported("restoring a folder"))
+    }
 
     /// What the protocol's clients notice of a load, in sentences for the operator.
     fn consequences(&self) -> &'static str {

@@ -1,6 +1,6 @@
 //! Lists of a [`super::Browser`]: the query, and the rows of one page.
 
-use super::{Action, Offer};
+use super::{Action, Grouping, Offer, Sizes};
 use crate::view::{Fields, Severity, Text, Value};
 
 /// A request for one page of a list.
@@ -24,6 +24,8 @@ pub struct Query {
     pub filter: Option<Filter>,
     /// The page has the rows of one scan with the highest numbers in this field, the highest first.
     pub newest_by: Option<&'static str>,
+    /// The page has no rows, but the [`Listing::sizes`] of the items at any depth.
+    pub grouping: Option<Grouping>,
     /// The [`Listing::next`] of the page before, or empty. It comes from the client: it can be any bytes.
     pub start: Vec<u8>,
     /// The most rows of the page. [`super::Scan`] keeps it within 1 to 1,000.
@@ -40,13 +42,13 @@ impl Query {
     /// Whether a page may read many more rows than it shows.
     #[must_use]
     pub fn is_selective(&self) -> bool {
-        self.search.is_some() || self.filter.is_some() || self.newest_by.is_some()
+        self.search.is_some() || self.filter.is_some() || self.newest_by.is_some() || self.grouping.is_some()
     }
 
     /// Whether a scan needs the values of its items.
     #[must_use]
-    pub fn searches_values(&self) -> bool {
-        self.search.as_ref().is_some_and(|search| search.in_values)
+    pub fn needs_values(&self) -> bool {
+        self.grouping.is_some() || self.search.as_ref().is_some_and(|search| search.in_values)
     }
 }
 
@@ -87,6 +89,8 @@ pub struct Search {
 pub struct Listing {
     /// Its rows. A page may have none and still a next page, if the scan has used up its budget.
     pub rows: Vec<Row>,
+    /// See [`Query::grouping`].
+    pub sizes: Sizes,
     /// The rows that were read for this page.
     pub rows_read: u64,
     /// The items at any depth below the folder and the prefix, if the protocol knows that without a scan.

@@ -168,6 +168,15 @@ impl<'a> Scan<'a> {
             return ControlFlow::Continue(());
         }
         let query = self.query;
+        if let Some(grouping) = query.grouping {
+            if self.listing.sizes.is_full() {
+                return self.end_at_read_row(cursor);
+            }
+            self.charge(name.len());
+            self.listing.sizes.add(grouping.folder_of(name, self.prefix.len()), 1, (name.len() + value.len()) as u64);
+            return ControlFlow::Continue(());
+        }
+
         let is_found = self.matches(name, value);
         if !is_found && !query.searches_fields {
             return ControlFlow::Continue(());

@@ -127,12 +127,13 @@ fn forms_of_other_sites_change_nothing() {
 }
 
 /// The routes of changes. The console's own tests try each route of its table, without a browser.
-const CHANGES: [&str; 8] = [
+const CHANGES: [&str; 9] = [
     "preview",
     "save",
     "restore-confirmed",
     "delete-confirmed",
     "delete-folder-confirmed",
+    "restore-folder-confirmed",
     "action-confirmed",
     "member-confirmed",
     "backup-download",

@@ -46,3 +46,31 @@ async fn a_publication_shows_which_clients_of_all_members_have_it() {
     operator.wait_for(&item, "Clients: 1. Outdated: 0.");
     ensemble.stop().unwrap();
 }
+
+#[test]
+fn folders_show_their_sizes_and_come_back_after_a_wrong_delete() {
+    const FOLDER: &str = "protocol=etcd&collection=keys&folder=/app/";
+    let ensemble = Ensemble::start(1).unwrap();
+    let etcd = |command| super::etcd(&ensemble, command);
+    for command in ["put /app/a/1 x", "put /app/b/1 xxxx", "put /app/b/2 xxxx"] {
+        etcd(command);
+    }
+    let operator = operator(&ensemble, "m1");
+    let sizes = operator.wait_for(&format!("sizes?{FOLDER}"), "24 B");
+    assert!(sizes.find("24 B") < sizes.find(">9 B"), "the largest comes first: {sizes}");
+    operator.wait_for(&format!("data?{FOLDER}"), "24 B");
+
+    let revision = crate::storage::revision(&ensemble.members()[0]);
+    etcd("del --prefix /app/");
+    let preview = operator.wait_for(&format!("restore-folder?{FOLDER}&at={revision}"), "/app/b/2");
+    etcd("put /app/b/2 newer");
+    let token = between(&preview, "\"token\" value=\"", "\"");
+    let (status, page) =
+        operator.post(&format!("restore-folder-confirmed?{FOLDER}&at={revision}"), &format!("token={token}"));
+    assert_eq!(status, 200, "{page}");
+    assert_eq!(
+        etcd("get --prefix /app/ --print-value-only").split_whitespace().collect::<Vec<_>>(),
+        ["x", "xxxx", "newer"]
+    );
+    ensemble.stop().unwrap();
+}

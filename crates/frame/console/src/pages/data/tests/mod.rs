@@ -65,7 +65,7 @@ async fn every_link_works_and_hostile_bytes_stay_text() {
             }
         }
         let pages: BTreeSet<&str> = seen.iter().map(|link| link.split('?').next().unwrap()).collect();
-        let expected = "action create data delete delete-folder download edit history item restore version";
+        let expected = "action create data delete delete-folder download edit history item restore sizes version";
         assert_eq!(Vec::from_iter(pages).join(" "), expected);
     }
 }

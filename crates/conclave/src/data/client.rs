@@ -1,0 +1,204 @@
+//! Requests of `conclave data`. They go to one member while it answers. A request that is safe to repeat then goes to the next one.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::os::unix::ffi::OsStrExt as _;
+use std::time::{Duration, Instant};
+
+use admin::client::{Credentials, HttpError, order};
+use admin::source::Source;
+use anyhow::{Context as _, anyhow, bail, ensure};
+use console::data::{Operation, PATH, Page, Request};
+use frontend::view::Binary;
+use hyper::StatusCode;
+use serde::de::DeserializeOwned;
+use settings::translation::Address;
+use tokio::runtime::Runtime;
+
+use super::{Arguments, shown};
+use crate::protocols::components;
+
+/// The time for which a command waits for a member with a quorum, once it has had an answer.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same before its first answer. It covers an election.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(200);
+
+// A description here would replace that of the command.
+#[derive(clap::Args)]
+pub(super) struct DataPath {
+    /// The protocol, a slash and the name, such as etcd/greeting or zookeeper/app/config
+    path: OsString,
+}
+
+/// The member refuses a request, or the first item in it, for its size.
+#[derive(Debug)]
+pub(super) struct TooLarge(String);
+
+impl fmt::Display for TooLarge {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+pub(super) struct Client {
+    runtime: Runtime,
+    sources: Vec<Source>,
+    credentials: Option<Credentials>,
+    /// The member that has answered the last request.
+    current: Option<Source>,
+    patience: Duration,
+    /// All fields of each request but its operation.
+    pub(super) request: Request,
+}
+
+impl Client {
+    pub(super) fn new(arguments: &Arguments, path: &DataPath) -> anyhow::Result<Client> {
+        let mut parts = path.path.as_bytes().splitn(2, |byte| *byte == b'/');
+        let typed = parts.next().unwrap_or_default();
+        let names: Vec<&str> = components().iter().map(|component| component.name).collect();
+        let protocol = names.iter().find(|name| name.as_bytes().eq_ignore_ascii_case(typed)).with_context(|| {
+            format!(
+                "invalid path {}: start it with a protocol and a slash. They are {}",
+                shown(path.path.as_bytes()),
+                names.join(", ")
+            )
+        })?;
+        let request = Request {
+            protocol: (*protocol).to_owned(),
+            collection: arguments.collection.clone(),
+            login: arguments.user.as_deref().map(login).transpose()?,
+            is_stale: arguments.stale,
+            name: parts.next().unwrap_or_default().into(),
+            operation: Operation::Count,
+        };
+
+        let runtime = crate::runtime()?;
+        let mut sources = runtime.block_on(arguments.cluster.find_own_first())?;
+        sources.sort_by_key(|source| !source.is_named);
+        let credentials = arguments.cluster.credentials()?;
+        Ok(Client { runtime, sources, credentials, current: None, patience: FIRST_TIMEOUT, request })
+    }
+
+    pub(super) fn shown_path(&self) -> String {
+        format!("{}/{}", self.request.protocol, shown(&self.request.name))
+    }
+
+    /// Hands each page of a list to `take`. `operation` gets the start of the page.
+    pub(super) fn pages<T: DeserializeOwned>(
+        &mut self,
+        operation: impl Fn(Binary) -> Operation,
+        mut take: impl FnMut(Vec<T>),
+    ) -> anyhow::Result<()> {
+        let mut start = Some(Binary::default());
+        while let Some(from) = start {
+            let page: Page<T> = self.ask(operation(from))?;
+            take(page.rows);
+            start = page.next;
+        }
+        Ok(())
+    }
+
+    pub(super) fn ask<T: DeserializeOwned>(&mut self, operation: Operation) -> anyhow::Result<T> {
+        let request = Request { operation, ..self.request.clone() };
+        let mut deadline = None;
+        loop {
+            let problem = match self.current.take().map_or_else(|| self.runtime.block_on(self.choose()), Ok) {
+                Err(problem) => problem,
+                Ok(source) => {
+                    self.check_encryption(&source)?;
+                    let authentication = source.authentication(self.credentials.as_ref());
+                    match self.runtime.block_on(order(&source.admin, authentication, PATH, &request)) {
+                        Ok(reply) => {
+                            self.current = Some(source);
+                            self.patience = FAILOVER_TIMEOUT;
+                            return Ok(reply);
+                        }
+                        Err(error) => {
+                            // The next choice tries this member last.
+                            self.sources.sort_by_key(|other| *other == source);
+                            passing_problem(error, &request, &source)?
+                        }
+                    }
+                }
+            };
+            if Instant::now() >= *deadline.get_or_insert(Instant::now() + self.patience) {
+                return Err(problem);
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// The first member that serves the protocol and has a quorum.
+    async fn choose(&self) -> anyhow::Result<Source> {
+        let name = &self.request.protocol;
+        let base = components().into_iter().find(|one| one.name == name).map_or(name.as_str(), |one| one.base().name);
+        let mut problems = Vec::new();
+        for source in &self.sources {
+            match source.status().await {
+                Ok(report)
+                    if report.members.iter().any(|one| one.name == report.name && !one.client.contains_key(base)) =>
+                {
+                    problems.push(format!("{} does not serve {base}", source.name));
+                }
+                Ok(report) if report.can_read || self.request.is_stale => return Ok(source.clone()),
+                Ok(_) => problems.push(format!("{} has no quorum: --stale reads its own data", source.name)),
+                Err(error) => problems.push(format!("{error:#}")),
+            }
+        }
+        bail!("no member can answer:\n{}", problems.join("\n"))
+    }
+
+    /// The console takes no password in plain text from another machine, so none is sent.
+    fn check_encryption(&self, source: &Source) -> anyhow::Result<()> {
+        let has_tls = matches!(self.credentials, Some(Credentials::Member(_) | Credentials::Account(_, Some(_))));
+        let is_loopback = Address::read(&source.admin).is_some_and(|address| address.is_loopback());
+        ensure!(
+            self.request.login.is_none() || has_tls || is_loopback,
+            "the password of --user was not sent, because the connection to {} has no TLS: use --config or --credentials of a \
+             cluster with TLS, or a loopback address",
+            source.admin
+        );
+        Ok(())
+    }
+}
+
+fn login(user: &str) -> anyhow::Result<[String; 2]> {
+    if let Some((name, password)) = user.split_once(':') {
+        return Ok([name.to_owned(), password.to_owned()]);
+    }
+    let password = std::env::var("CONCLAVE_PASSWORD");
+    Ok([
+        user.to_owned(),
+        password.ok().context("missing password: use --user NAME:PASSWORD, or set CONCLAVE_PASSWORD")?,
+    ])
+}
+
+/// The problem of a request that may be sent again. Any other one is the command's error.
+fn passing_problem(error: anyhow::Error, request: &Request, source: &Source) -> anyhow::Result<anyhow::Error> {
+    let unknown = |error: anyhow::Error| match request.operation.is_repeatable() {
+        true => Ok(error),
+        false => Err(error.context("the change may or may not be applied")),
+    };
+    let Some(HttpError { status, reason, .. }) = error.downcast_ref() else { return unknown(error) };
+    let reason = crate::terminal::printable(reason);
+    match *status {
+        StatusCode::SERVICE_UNAVAILABLE => Ok(anyhow!("{}: {reason}", source.name)),
+        StatusCode::GATEWAY_TIMEOUT => unknown(anyhow!("{}: {reason}", source.name)),
+        StatusCode::UNAUTHORIZED if request.login.is_none() => {
+            bail!(
+                "{reason}. For a login to {}, add --user NAME:PASSWORD. If its users have only certificates, first add one \
+                 with a password",
+                request.protocol
+            )
+        }
+        StatusCode::PAYLOAD_TOO_LARGE => bail!(TooLarge(reason)),
+        StatusCode::NOT_FOUND if reason.is_empty() => {
+            bail!(
+                "{} cannot serve `conclave data`: its console.mode is \"off\", or it runs an older version",
+                source.name
+            )
+        }
+        _ => bail!(reason),
+    }
+}

@@ -1,0 +1,91 @@
+//! Restore of a prefix: its keys at a revision or in a backup, and their puts in transactions with comparisons.
+
+use std::ops::Bound::{Excluded, Included, Unbounded};
+
+use bytes::Bytes;
+use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
+use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult};
+use state::{LeaseId, Row, State};
+
+use super::{Reader, changes, error};
+use crate::auth::permit::{self, Access};
+use crate::local::prefix_end;
+use crate::range::key_range::after_prefix;
+use crate::serve::{Credentials, Shared};
+use crate::tables::KEYS;
+use crate::wire::etcdserverpb::request_op::Request;
+use crate::wire::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+
+/// The bytes of one transaction, unless its first key is larger.
+const TRANSACTION_BYTES: usize = 256 << 10;
+
+/// The keys of a moment that have changed since. The caller must be allowed to read the whole prefix.
+pub(super) fn from_history(reader: &Reader<'_>, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
+    let state = &reader.state;
+    // No key is empty, and so no permission covers that one.
+    let first = query.prefix.as_slice().max(b"\0");
+    permit::keys(state, &reader.caller, first, &prefix_end(&query.prefix), Access::Read)?;
+
+    let revision = moment.revision(state, KEYS)?;
+    let has_changed = |key: &[u8], row: &Row| state.get(KEYS, key).is_none_or(|now| now.modified() != row.modified());
+    Ok(page(state, revision, query, has_changed))
+}
+
+pub(crate) fn from_backup(backup: &State, query: &SavedQuery) -> SavedPage {
+    page(backup, backup.revision(), query, |_, _| true)
+}
+
+fn page(state: &State, revision: u64, query: &SavedQuery, is_wanted: impl Fn(&[u8], &Row) -> bool) -> SavedPage {
+    let start = query.prefix.as_slice().max(&query.start);
+    let end = after_prefix(&query.prefix);
+    let rows = state.range_at(KEYS, Included(start), end.as_deref().map_or(Unbounded, Excluded), revision);
+    let mut rows = rows.expect("the history has the revision");
+
+    let mut page = SavedPage::default();
+    while let Some((key, row)) = rows.next()
+        && page.reach(key).is_continue()
+    {
+        match (is_wanted(key, row), row.lease()) {
+            (true, LeaseId::NONE) => {
+                page.push(Saved { name: key.into(), value: row.value().into(), ..Saved::default() });
+            }
+            (true, _) => page.leased += 1,
+            (false, _) => {}
+        }
+    }
+    page
+}
+
+/// Also checks the right to write, so that a restore is refused before its first key.
+pub(super) fn compare(reader: &Reader<'_>, item: &Saved) -> BrowseResult<Present> {
+    for access in [Access::Read, Access::Write] {
+        permit::keys(&reader.state, &reader.caller, &item.name, &[], access)?;
+    }
+    Ok(match reader.state.get(KEYS, &item.name) {
+        None => Present::Missing,
+        Some(row) if row.value() == &item.value[..] => Present::Same,
+        Some(row) => Present::Differs(row.modified().to_string()),
+    })
+}
+
+/// An overwritten key loses its lease, because the saved one had none.
+pub(super) async fn write(shared: &Shared, credentials: &Credentials, items: &[Saved]) -> BrowseResult<usize> {
+    let mut request = TxnRequest::default();
+    let mut bytes = 0;
+    for item in items.iter().take(shared.options.max_txn_operations) {
+        bytes += item.name.len() + item.bytes();
+        if bytes > TRANSACTION_BYTES && !request.success.is_empty() {
+            break;
+        }
+        let key = Bytes::copy_from_slice(&item.name);
+        request.compare.push(changes::has_version(&key, item.expected.as_deref())?);
+        let value = Bytes::copy_from_slice(&item.value);
+        let put = PutRequest { key, value, ..PutRequest::default() };
+        request.success.push(RequestOp { request: Some(Request::RequestPut(put)) });
+    }
+
+    let count = request.success.len();
+    let response = shared.transaction_for(credentials, request).await.map_err(|status| error::of_change(&status))?;
+    let conflict = || BrowseError::new(BrowseErrorKind::Conflict, changes::KEY_CHANGED);
+    response.get_ref().succeeded.then_some(count).ok_or_else(conflict)
+}
