@@ -11,7 +11,8 @@ use settings::translation::{LOOPBACK_HOST, host_of, is_any};
 use crate::config::{self, ADMIN, Port};
 
 /// The file in the folder with the operator's line `user:password`. Commands that find the folder use it.
-pub(crate) const CREDENTIALS: &str = "credentials";
+/// `dev` deletes this file, so it has a name that no file of a user has.
+pub(crate) const CREDENTIALS: &str = "conclave-dev.credentials";
 
 /// The values of `--host` and `--advertise`.
 pub(super) struct Exposure {

@@ -314,3 +314,12 @@ fn two_ensembles_never_choose_the_same_port() {
         assert!(one.is_disjoint(&other), "{one:?} and {other:?}");
     }
 }
+
+#[test]
+fn a_credentials_file_of_the_user_is_not_deleted() {
+    let temporary = tempfile::tempdir().unwrap();
+    let file = temporary.path().join("credentials");
+    std::fs::write(&file, "alice:secret\n").unwrap();
+    assert!(Folder::open(temporary.path(), true).is_err());
+    assert!(file.exists());
+}
