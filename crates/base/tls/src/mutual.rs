@@ -1,6 +1,7 @@
 //! Mutual TLS between servers: each end shows a certificate that the same authorities have signed. It knows connections, no file.
 
 use std::io::{self, IoSlice, Read, Write};
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -8,7 +9,6 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, Connection, ServerConfig, version};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
@@ -21,6 +21,8 @@ use crate::signatures::provider;
 
 /// More than all messages of a handshake, so that neither end waits for room.
 const PIPE_BYTES: usize = 1 << 20;
+/// The most bytes that a [`Decryptor`] reads with one system call. rustls itself reads 4 KiB at a time.
+const READ_BYTES: usize = 64 * 1024;
 
 /// Both ends of encrypted connections. Files that changed are taken up as by [`Acceptor`](crate::Acceptor).
 #[derive(Debug)]
@@ -46,7 +48,7 @@ impl MutualTls {
             Ok(config)
         })?;
         let connecting = Reloading::new(settings.certificate_files(), reload::INTERVAL, move || {
-            settings.load_connecting(endless(), &[&version::TLS13])
+            settings.load_connecting(Arc::new(provider()), &[&version::TLS13])
         })?;
         Ok(MutualTls { accepting, connecting, _warnings: warnings })
     }
@@ -88,13 +90,6 @@ fn name_of(address: &str) -> io::Result<ServerName<'static>> {
     ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
 }
 
-/// The one cipher whose key never has to be changed, however much and in however small pieces it encrypts. So who listens
-/// never has to answer anything.
-fn endless() -> Arc<CryptoProvider> {
-    let cipher_suites = vec![ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256];
-    Arc::new(CryptoProvider { cipher_suites, ..provider() })
-}
-
 /// A connection, encrypted or not.
 #[derive(Debug)]
 pub enum MaybeTls {
@@ -126,7 +121,7 @@ impl MaybeTls {
     /// The socket cannot leave the runtime.
     pub fn into_receiver(self) -> io::Result<(std::net::TcpStream, Option<Decryptor>)> {
         let (socket, session) = self.into_parts();
-        Ok((socket.into_std()?, session.map(Decryptor)))
+        Ok((socket.into_std()?, session.map(Decryptor::new)))
     }
 
     fn into_parts(self) -> (TcpStream, Option<Box<Connection>>) {
@@ -230,24 +225,58 @@ impl Encryptor {
 }
 
 /// Decrypts what the other end says, apart from the socket that it comes from.
-pub struct Decryptor(Box<Connection>);
+pub struct Decryptor {
+    session: Box<Connection>,
+    received: Box<[u8]>,
+    /// The bytes of `received` that the session has not taken. There are none while the session wants bytes.
+    unread: Range<usize>,
+    /// The last read of the socket did not fill `received`.
+    was_short: bool,
+}
 
 impl Decryptor {
+    fn new(session: Box<Connection>) -> Decryptor {
+        Decryptor { session, received: vec![0; READ_BYTES].into(), unread: 0..0, was_short: false }
+    }
+
     /// Reads plain text as [`Read::read`] does. A short read does not say that the socket is empty.
     ///
     /// # Errors
     /// Those of the socket, and of TLS.
     pub fn read(&mut self, mut socket: &std::net::TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.is_empty() && self.0.read_tls(&mut socket)? > 0 {
-            self.0.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        while self.is_empty() {
+            self.unread = 0..socket.read(&mut self.received)?;
+            if self.unread.is_empty() {
+                return Ok(0);
+            }
+            self.was_short = self.unread.len() < READ_BYTES;
+            self.decrypt()?;
         }
-        self.0.reader().read(buffer)
+
+        let bytes = self.session.reader().read(buffer)?;
+        self.decrypt()?;
+        Ok(bytes)
     }
 
     /// Whether the next read needs new bytes from the socket.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.0.wants_read()
+        self.session.wants_read()
+    }
+
+    /// Whether all is read that the socket had at its last read.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.was_short && self.is_empty()
+    }
+
+    /// Passes received bytes to the session, until it has plain text.
+    fn decrypt(&mut self) -> io::Result<()> {
+        while self.is_empty() && !self.unread.is_empty() {
+            self.unread.start += self.session.read_tls(&mut &self.received[self.unread.clone()])?;
+            self.session.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        }
+        Ok(())
     }
 }
 

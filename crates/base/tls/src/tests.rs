@@ -17,6 +17,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use crate::{Acceptor, Bundle, ClientCertificates, Peer, Settings, TlsError, peer_of};
 
 mod dates;
+mod lanes;
 
 /// An authority, and a folder for what it signs.
 struct Authority {

@@ -210,7 +210,7 @@ impl Inbound {
             self.received_at = Instant::now();
             share = share.saturating_sub(bytes);
             // A short read shows that the socket is empty, which saves one system call.
-            is_empty = bytes < room && self.decryptor.is_none() && !is_closing;
+            is_empty = self.decryptor.as_ref().map_or(bytes < room, Decryptor::is_drained) && !is_closing;
         }
     }
 
