@@ -7,10 +7,11 @@
 //!
 //! # Rule
 //!
-//! The event loop only publishes states. The hub's task reads their change feeds, and puts each matching change as a
+//! The event loop publishes states. The hub's task reads their change feeds, and puts each matching change as a
 //! shared [`Notice`] into the bounded [`Mailbox`] of a connection. Each protocol has its own *dispatcher* for that, so
 //! it delays no other protocol. A *group* is the number that all tables of one protocol share, and a *token* names a
-//! watch in its mailbox.
+//! watch in its mailbox. A few changes for a few watches cost less than waking the task, so the event loop delivers
+//! those itself.
 //!
 //! A watch gets all its changes of a revision, or none. If they do not fit, the watch is *lost*: it ends with
 //! [`Delivery::Lost`], and its owner continues from the state's history.
@@ -118,10 +119,10 @@ impl Hub {
         self.note_revision(view).for_each(|group| self.dispatchers[group].dispatch_all(view));
     }
 
-    /// Marks `view` as dispatched for each protocol whose watched tables have no new change. That saves a wake-up of
-    /// the hub's task. Returns false if a protocol still needs a dispatch. This call never blocks.
-    pub(crate) fn skip_unwatched(&self, view: &State) -> bool {
-        self.note_revision(view).filter(|group| !self.dispatchers[*group].skip_unwatched(view)).count() == 0
+    /// Dispatches `view` for each protocol that has no watched change, or only a few changes and watches. That saves a
+    /// wake-up of the hub's task. Returns false if a protocol still needs a dispatch. It waits for no other dispatch.
+    pub(crate) fn dispatch_if_quick(&self, view: &State) -> bool {
+        self.note_revision(view).filter(|group| !self.dispatchers[*group].dispatch_if_quick(view)).count() == 0
     }
 
     /// The hub's task: dispatches the published states until the member stops. Each protocol gets a bounded amount of

@@ -18,8 +18,12 @@ use super::registry::{Due, Registry};
 /// compactions, its watches are lost.
 const RETAINED_STATES_MAX: usize = 16;
 
-/// Maximum changes that the event loop examines in [`Dispatcher::skip_unwatched`].
+/// Maximum changes that the event loop examines in [`Dispatcher::dispatch_if_quick`].
 const SKIPPED_CHANGES_MAX: usize = 256;
+
+/// The event loop itself delivers up to this many changes, if the protocol has at most [`QUICK_WATCHES_MAX`] watches.
+const QUICK_CHANGES_MAX: usize = 8;
+const QUICK_WATCHES_MAX: usize = 256;
 
 /// The work of one step: a change counts one, and so does each watch that it concerns.
 pub(super) const STEP_WORK: usize = 8192;
@@ -73,19 +77,25 @@ impl Dispatcher {
         }
     }
 
-    /// See [`Hub::skip_unwatched`](super::Hub::skip_unwatched).
-    pub(super) fn skip_unwatched(&self, view: &State) -> bool {
+    /// See [`Hub::dispatch_if_quick`](super::Hub::dispatch_if_quick).
+    pub(super) fn dispatch_if_quick(&self, view: &State) -> bool {
         let Ok(mut registry) = self.registry.try_lock() else { return false };
+
         if registry.has_watches() {
             let Some(changes) = view.unreclaimed_changes_of(self.table, registry.dispatched + 1) else { return false };
-            if changes
-                .tables()
-                .enumerate()
-                .any(|(place, table)| place == SKIPPED_CHANGES_MAX || registry.is_watched(table))
-            {
-                return false;
+            let mut is_watched = false;
+            for (place, table) in changes.tables().enumerate() {
+                is_watched |= registry.is_watched(table);
+                if place >= if is_watched { QUICK_CHANGES_MAX } else { SKIPPED_CHANGES_MAX } {
+                    return false;
+                }
+            }
+            if is_watched {
+                return registry.has_at_most(QUICK_WATCHES_MAX)
+                    && self.hand_out(registry, view, LargeRevision::Leave, &mut 0);
             }
         }
+
         registry.dispatched = registry.dispatched.max(view.revision());
         self.announce(registry.dispatched);
         true
@@ -101,17 +111,22 @@ impl Dispatcher {
         let mut work = 0;
         let next = || self.lock_retained().pop_front();
         while let Some(earlier) = next() {
-            if !self.hand_out(&earlier, large, &mut work) {
+            if !self.hand_out(self.lock(), &earlier, large, &mut work) {
                 self.lock_retained().push_front(earlier);
                 return false;
             }
         }
-        self.hand_out(view, large, &mut work)
+        self.hand_out(self.lock(), view, large, &mut work)
     }
 
     /// [`Dispatcher::step`] for one state. It adds its cost to `work`.
-    fn hand_out(&self, view: &State, large: LargeRevision, work: &mut usize) -> bool {
-        let mut registry = self.lock();
+    fn hand_out(
+        &self,
+        mut registry: MutexGuard<'_, Registry>,
+        view: &State,
+        large: LargeRevision,
+        work: &mut usize,
+    ) -> bool {
         let unguarded = Unguarded::new(self.guards.get().copied(), view);
         let from = registry.dispatched + 1;
         if view.revision() < from {

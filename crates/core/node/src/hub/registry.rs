@@ -98,6 +98,11 @@ impl Registry {
         !self.index.is_empty() || !self.digests.is_empty()
     }
 
+    /// Whether no change can concern more than `most` watches.
+    pub(super) fn has_at_most(&self, most: usize) -> bool {
+        self.index.len() <= most && self.digests.is_empty()
+    }
+
     pub(super) fn is_watched(&self, table: TableId) -> bool {
         self.index.has_table(table) || self.digests.may_have_table(table)
     }

@@ -182,28 +182,30 @@ fn a_compaction_loses_no_watch_while_the_hub_lags() {
 }
 
 #[test]
-fn only_changes_of_unwatched_tables_skip_the_dispatch() {
+fn the_event_loop_dispatches_only_unwatched_changes_or_a_few_for_a_few_watches() {
     const OTHER: TableId = TableId(0x11);
     let mut state = State::new(&[TABLE, OTHER].map(|id| TableSpec { id, name: "test", history: History::Kept }));
     let hub = Arc::new(Hub::new(state.revision(), CAPACITY, BYTES));
     let mailbox = hub.mailbox();
     mailbox.watch(TABLE, Interest::Prefix(Bytes::new()), BUSY);
-    let put = |state: &mut State, table| {
-        let mut transaction = state.begin(1);
-        transaction.put(table, b"key", b"value", LeaseId::NONE);
-        transaction.finish().expect("a row changed");
+    let mut is_quick = |table, rows| {
+        let revision = fill(&mut state, table, "key", rows, 1);
+        let is_quick = hub.dispatch_if_quick(&state);
+        assert_eq!(hub.dispatched() == revision, is_quick);
+        hub.dispatch(&state);
+        (is_quick, counts(&mailbox).into_iter().filter_map(|(_, changes)| changes).sum::<usize>())
     };
-    put(&mut state, OTHER);
-    assert!(hub.skip_unwatched(&state) && hub.dispatched() == state.revision());
-    put(&mut state, TABLE);
-    put(&mut state, OTHER);
-    assert!(!hub.skip_unwatched(&state), "the change before the last one is not dispatched yet");
-    hub.dispatch(&state);
-    assert!(matches!(mailbox.try_recv(), Some(Delivery::Changes { revision, .. }) if revision == state.revision() - 1));
+
+    assert_eq!([is_quick(OTHER, 256), is_quick(OTHER, 257)], [(true, 0), (false, 0)]);
+    assert_eq!([is_quick(TABLE, 8), is_quick(TABLE, 9)], [(true, 8), (false, 9)]);
+
+    let crowd: Vec<Mailbox> = (0..256).map(|_| watching(hub.mailbox(), TABLE, "quiet")).collect();
+    assert_eq!([is_quick(TABLE, 1), is_quick(OTHER, 1)], [(false, 1), (true, 0)]);
+    drop(crowd);
+
     mailbox.unwatch(BUSY);
     mailbox.watch(OTHER, Interest::Prefix(Bytes::new()), QUIET);
-    put(&mut state, TABLE);
-    assert!(hub.skip_unwatched(&state), "its last watch is gone");
+    assert_eq!(is_quick(TABLE, 9), (true, 0), "its last watch is gone");
 }
 
 /// A table of another protocol.
@@ -337,7 +339,7 @@ fn a_huge_revision_delays_no_other_protocol() {
     runtime.spawn_blocking(move || allowed.recv());
     runtime.spawn(hub.clone().follow(published));
     runtime.block_on(async {
-        assert!(!hub.skip_unwatched(&state));
+        assert!(!hub.dispatch_if_quick(&state));
         neighbour.settled(huge).await;
         for _ in 0..2 {
             let small = fill(&mut state, NEIGHBOUR, "key", 1, 0);

@@ -99,7 +99,7 @@ impl LeaderState {
 
     /// Queues a request of any member. The requester waits `timeout` nanoseconds, so older requests need no decision.
     pub(in crate::member) fn request(&mut self, request: Request, timeout: u64) {
-        self.decider.backlog.push(request, timeout);
+        self.decider.request(request, timeout);
     }
 
     /// Queues a request for the read index.

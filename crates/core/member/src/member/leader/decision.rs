@@ -5,6 +5,7 @@ use raft::Index;
 use state::{Delta, Edit, Formats, LeaseId, State};
 
 use super::context::DecisionContext;
+use super::pairing::{Company, Pairing};
 use super::pipeline::Pipeline;
 use super::replies::Replies;
 use super::report::Report;
@@ -29,6 +30,7 @@ pub(super) struct Decider {
     pub(super) deadlines: Deadlines,
     pub(super) backlog: Backlog,
     pub(super) report: Report,
+    pairing: Pairing,
 }
 
 impl Decider {
@@ -40,6 +42,7 @@ impl Decider {
             deadlines: Deadlines::of_new_leader(awake),
             backlog,
             report: Report::default(),
+            pairing: Pairing::default(),
         }
     }
 
@@ -164,22 +167,45 @@ impl Decider {
         (self.pipeline.is_empty() && self.working.is_sealed()).then_some(self.working.state())
     }
 
-    /// Whether requests *gather*: they wait for the next commit, and then share an entry. Each entry costs every member
-    /// a sync, messages, and a copy of each tree node that it changes. Below `entries_in_flight`, no request waits. On
-    /// links with a high latency, [`super::pacing`] ends the wait sooner.
+    /// Queues a request, for at most `timeout` nanoseconds.
+    pub(super) fn request(&mut self, request: Request, timeout: u64) {
+        let company = match (self.backlog.is_empty(), self.pipeline.is_empty()) {
+            (false, _) => Company::Queued,
+            (true, false) => Company::InFlight,
+            (true, true) => Company::None,
+        };
+        self.pairing.arrived(request.source(), company, request.arrived);
+        self.backlog.push(request, timeout);
+    }
+
+    /// Whether requests *gather*: they wait, and then share an entry. Each entry costs every member a sync, messages,
+    /// and a copy of each tree node that it changes.
     pub(super) fn gathers(&self, limits: &Limits, now: Now) -> bool {
+        let has_room = self.working.is_sealed() && self.backlog.bytes() < limits.entry_bytes / 4;
+        has_room && (self.waits_for_commit(limits, now) || self.waits_for_partner(now).is_some())
+    }
+
+    fn waits_for_partner(&self, now: Now) -> Option<u64> {
+        self.pairing.waits_until(!self.pipeline.is_empty(), now.nanoseconds)
+    }
+
+    /// From `entries_in_flight` on, requests wait for the next commit. On links with a high latency,
+    /// [`super::pacing`] ends the wait sooner.
+    fn waits_for_commit(&self, limits: &Limits, now: Now) -> bool {
         self.pipeline.len() >= limits.entries_in_flight
-            && self.working.is_sealed()
-            && self.backlog.bytes() < limits.entry_bytes / 4
             && self.pipeline.pacing().next_entry_at().is_none_or(|at| now.nanoseconds < at)
     }
 
-    /// The future time at which requests that gather get their entry without a commit, in nanoseconds.
+    /// The future time at which requests that gather stop waiting without another event, in nanoseconds.
     pub(super) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
-        self.pipeline
-            .pacing()
-            .next_entry_at()
-            .filter(|_| self.gathers(limits, now) && self.backlog.is_ready(|_, _| true))
+        if !self.gathers(limits, now) || !self.backlog.is_ready(|_, _| true) {
+            return None;
+        }
+        if self.waits_for_commit(limits, now) {
+            self.pipeline.pacing().next_entry_at()
+        } else {
+            self.waits_for_partner(now)
+        }
     }
 
     /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.

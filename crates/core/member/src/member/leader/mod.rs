@@ -36,6 +36,7 @@ mod decision;
 mod entry_times;
 mod history;
 mod pacing;
+mod pairing;
 mod pipeline;
 mod quota;
 mod replies;

@@ -293,11 +293,11 @@ impl Core {
         }
         // Watchers come after replies: an event of a later revision must not overtake the reply of an earlier one.
         if let Some(view) = published {
-            let is_watched = !self.shared.hub.skip_unwatched(&view);
-            if is_watched {
+            let needs_task = !self.shared.hub.dispatch_if_quick(&view);
+            if needs_task {
                 self.shared.hub.retain_undispatched(&self.published.borrow(), &view);
             }
-            replaced = Some(replace_view(&self.published, view, is_watched));
+            replaced = Some(replace_view(&self.published, view, needs_task));
         }
         if !effects.discarded.is_empty() {
             drop_in_background(&self.runtime, (before, replaced, effects.discarded));
