@@ -38,13 +38,13 @@ impl KeySet {
         (passed % 2 == 1).then(|| self.bounds.get(passed).map(AsRef::as_ref))
     }
 
-    /// Whether the set has all keys that `key` and `range_end` of a request mean. As in etcd, it covers no empty range.
+    /// Whether the set has all keys that `key` and `range_end` of a request mean. An empty range needs its start.
     pub(super) fn covers(&self, key: &[u8], range_end: &[u8]) -> bool {
         let Some(end) = self.end_around(key) else { return false };
         match range_end {
             [] => true,
             [0] => end.is_none(),
-            _ => key < range_end && end.is_none_or(|end| range_end <= end),
+            _ => end.is_none_or(|end| range_end <= end),
         }
     }
 
@@ -105,7 +105,7 @@ mod tests {
 
             let wanted = range(&start, &end);
             let is_granted = |probe: &Vec<u8>| granted.iter().any(|range| range.contains(probe));
-            let has_each = !wanted.is_empty() && probes.iter().filter(|probe| wanted.contains(probe)).all(is_granted);
+            let has_each = is_granted(&start) && probes.iter().filter(|probe| wanted.contains(probe)).all(is_granted);
             prop_assert_eq!(set.covers(&start, &end), has_each);
         }
     }

@@ -23,7 +23,7 @@ pub(super) fn with_token<T>(token: &str, message: T) -> tonic::Request<T> {
 }
 
 impl TestServer {
-    fn auth(&self) -> AuthClient<Channel> {
+    pub(super) fn auth(&self) -> AuthClient<Channel> {
         AuthClient::new(self.channel.clone())
     }
 

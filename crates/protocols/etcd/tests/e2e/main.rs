@@ -11,6 +11,7 @@ mod leader;
 mod limits;
 mod transport;
 mod view;
+mod watch_rights;
 mod windows;
 
 use std::collections::BTreeMap;
