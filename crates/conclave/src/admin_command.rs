@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
-use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow, order};
-use admin::source::Source;
 use clap::{ArgMatches, FromArgMatches as _};
-use frontend::{AdminClient, AdminError, BoxFuture, RunAdminCommand};
+use frontend::live::load;
+use frontend::{AdminClient, AdminError, BoxFuture, CommandError, RunAdminCommand};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::terminal;
+use crate::live_import::ClusterClient;
+use crate::snapshot::load::look;
+use crate::{protocols, terminal};
 
 /// Finds the members, and runs the command.
 pub(crate) async fn run(command: &RunAdminCommand, arguments: &ArgMatches) -> anyhow::Result<String> {
@@ -18,29 +19,32 @@ pub(crate) async fn run(command: &RunAdminCommand, arguments: &ArgMatches) -> an
     let mut sources = cluster.find().await?;
     let credentials = cluster.credentials()?;
     sources.sort_by_key(|source| (!source.is_named, source.data.is_none()));
-    Ok(command(arguments, Arc::new(Members { sources, credentials })).await?)
+    Ok(command(arguments, Arc::new(Members(ClusterClient::new(sources, credentials)))).await?)
 }
 
-struct Members {
-    sources: Vec<Source>,
-    credentials: Option<Credentials>,
-}
+struct Members(ClusterClient);
 
 impl Members {
     async fn ask(&self, member: &str, path: &str, json_body: Option<String>) -> anyhow::Result<Value> {
-        let source = self.sources.iter().find(|source| source.name == member);
+        let source = self.0.members.iter().find(|source| source.name == member);
         let source = source.ok_or_else(|| anyhow::anyhow!("unknown member {member:?}"))?;
-        let authentication = source.authentication(self.credentials.as_ref());
+        let authentication = source.authentication(self.0.credentials.as_ref());
         match json_body {
             Some(body) => order(&source.admin, authentication, path, &serde_json::from_str::<Value>(&body)?).await,
             None => get_json_slow(&source.admin, authentication, path).await,
         }
     }
+
+    async fn load_nothing(&self, protocol: &str) -> anyhow::Result<()> {
+        let protocol = protocols::dataset(protocol)?.protocol;
+        let (_, report) = look(&self.0).await?;
+        load::load_nothing(&self.0, &*protocol, report.request_bytes).await.map_err(anyhow::Error::msg)
+    }
 }
 
 impl AdminClient for Members {
     fn members(&self) -> Vec<String> {
-        self.sources.iter().map(|source| source.name.clone()).collect()
+        self.0.members.iter().map(|source| source.name.clone()).collect()
     }
 
     fn request<'a>(
@@ -58,5 +62,15 @@ impl AdminClient for Members {
 
     fn progress(&self, line: &str) {
         terminal::print_note(&terminal::printable(line));
+    }
+
+    fn confirm(&self) -> Result<(), CommandError> {
+        terminal::confirm(false).map_err(|error| CommandError::Remote(format!("{error:#}")))
+    }
+
+    fn delete_data<'a>(&'a self, protocol: &'a str) -> BoxFuture<'a, Result<(), CommandError>> {
+        Box::pin(async {
+            self.load_nothing(protocol).await.map_err(|error| CommandError::Remote(format!("{error:#}")))
+        })
     }
 }

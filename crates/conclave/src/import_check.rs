@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use frontend::ConnectionBudget;
 use frontend::command::SurveyServers;
-use frontend::survey::{Need, Survey};
+use frontend::survey::{Need, Survey, fewer_members};
 use settings::MIB;
 use settings::kind::read_bytes;
 use settings::translation::request_limits::{REQUEST_BYTES_MAX, REQUEST_FRAME_BYTES};
@@ -27,11 +27,18 @@ pub(crate) struct NewFile {
     /// Configuration file of a new member. The member need not run
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// Accept that the file has fewer members than the old cluster has servers
+    #[arg(long)]
+    fewer_members: bool,
+    /// Succeed although some things could not be checked, because you have checked them yourself
+    #[arg(long)]
+    accept_unchecked: bool,
 }
 
 /// Prints the report, and returns its last line. It fails if the file needs a change.
 pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> anyhow::Result<String> {
-    let NewFile { config: path } = NewFile::from_arg_matches(arguments)?;
+    let flags = NewFile::from_arg_matches(arguments)?;
+    let path = flags.config;
     let file = path.display();
     let configuration = config::load(&path)?.configuration;
     ensure!(configuration.listen_on(name).is_some(), "{file} does not serve {name}: add members.{name}");
@@ -39,6 +46,8 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
     let section = configuration.protocols.of(protocols::named(name)?);
     let mut survey = crate::runtime()?.block_on(ask(arguments, section)).map_err(protocols::with_login_hint)?;
     let lines = compare(name, &text, &configuration, &mut survey);
+    survey.problems.extend(fewer_members(configuration.members.len(), survey.servers).filter(|_| !flags.fewer_members));
+
     let mut report = String::new();
     for (label, texts) in [("", &survey.facts), ("not checked: ", &survey.unchecked), ("problem: ", &survey.problems)] {
         for text in texts {
@@ -53,9 +62,14 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
         );
     }
     terminal::print(&report);
+
     ensure!(survey.problems.is_empty(), "{file} does not fit the old servers: change it, and check again");
     let warnings = survey.facts.iter().filter(|fact| fact.starts_with("warning: ")).count();
     let unchecked = survey.unchecked.len();
+    ensure!(
+        unchecked == 0 || flags.accept_unchecked,
+        "{file}: problems 0, but not checked {unchecked}. Check those yourself, and then add --accept-unchecked"
+    );
     Ok(format!("{file}: problems 0, warnings {warnings}, not checked {unchecked}. This dry run changed no data\n"))
 }
 

@@ -10,11 +10,13 @@ use admin::client::{exchange, get_json};
 use admin::source::Source;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
-use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target};
+use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target, load};
+use frontend::survey::fewer_members;
 use frontend::{BoxFuture, FollowData, FrontEnd};
 use hyper::body::Bytes;
 
 use crate::cluster::Cluster;
+use crate::snapshot::load::{amount, look};
 use crate::{deferred_start, protocols, terminal};
 
 // What the program adds to each command of `conclave import follow`. A description here would replace that of the command.
@@ -25,6 +27,21 @@ pub(crate) struct Members {
     /// Begin although the admin addresses of other members are closed (listen.admin). They must have awaits_import = true
     #[arg(long)]
     skip_unreachable: bool,
+    /// Begin although the cluster has fewer members than the old one has servers
+    #[arg(long)]
+    fewer_members: bool,
+    #[command(flatten)]
+    replacing: Replacing,
+}
+
+#[derive(clap::Args)]
+struct Replacing {
+    /// Delete the cluster's data of this protocol, such as those of a rehearsal, and begin anew
+    #[arg(long)]
+    replace: bool,
+    /// Do not ask before --replace deletes data
+    #[arg(long, requires = "replace")]
+    yes: bool,
 }
 
 /// Opens the ports of a protocol.
@@ -45,9 +62,36 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
     let members = Members::from_arg_matches(arguments)?;
     crate::runtime()?.block_on(async {
         let reached = connect_cluster(&members.cluster).await?;
-        closed_everywhere(name, &reached.members, members.skip_unreachable).await?;
+        let reached = ClusterClient { accepts_fewer_members: members.fewer_members, ..reached };
+        closed_everywhere(name, &reached.members, &members).await?;
+        if members.replacing.replace {
+            delete_earlier_data(name, &reached, members.replacing.yes).await?;
+        }
         Ok(follow(arguments, Arc::new(reached)).await.map_err(protocols::with_login_hint)?)
     })
+}
+
+/// Shows the data that the cluster has of a protocol, asks, and deletes them.
+async fn delete_earlier_data(name: &str, reached: &ClusterClient, is_confirmed: bool) -> anyhow::Result<()> {
+    let protocol = deferred_start::protocol_id(protocols::named(name)?);
+    let import = live::fetch_status(reached, protocol).await.map_err(Error::msg)?;
+    let (cluster, report) = look(reached).await?;
+    let present =
+        report.protocols.get(name).with_context(|| format!("the members do not have {name}: upgrade them"))?;
+    if import.is_none() && present.rows == 0 {
+        return Ok(());
+    }
+
+    terminal::print_line(&format!("delete: {} of {name} in the cluster {cluster}", amount(present)));
+    if import.is_some_and(|import| import.stage == Stage::Open) {
+        terminal::print_line(&format!(
+            "warning: the members serve {name} clients. Their writes since the last import are lost, and their port closes"
+        ));
+    }
+    if !is_confirmed {
+        terminal::confirm(false)?;
+    }
+    load::reset(reached, protocol).await.map_err(Error::msg)
 }
 
 /// Has the members serve the clients of a protocol.
@@ -96,7 +140,7 @@ async fn check_source(front_end: &FrontEnd, reached: &Arc<ClusterClient>) -> any
 }
 
 /// Refuses to copy to members that would serve a part of the data.
-async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: bool) -> anyhow::Result<()> {
+async fn closed_everywhere(name: &str, sources: &[Source], flags: &Members) -> anyhow::Result<()> {
     let mut silent = Vec::new();
     let mut is_begun = false;
     for Source { name: member, admin, .. } in sources {
@@ -110,15 +154,15 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
         let line = lines.into_iter().find(|line| line.protocol == name);
         let line = line.with_context(|| format!("{member} does not have the protocol {name}"))?;
         ensure!(
-            line.awaits_import || line.stage == "open",
+            line.awaits_import || (line.stage == "open" && !flags.replacing.replace),
             "{member} serves {name} clients: set {name}.awaits_import = true on all members, and restart them"
         );
-        is_begun |= line.stage != "none";
+        is_begun |= line.stage != "none" && !flags.replacing.replace;
     }
     if silent.len() == sources.len() {
         bail!("no member reachable:\n{}", silent.join("\n"));
     }
-    if !silent.is_empty() && !is_begun && !skip_unreachable {
+    if !silent.is_empty() && !is_begun && !flags.skip_unreachable {
         bail!(
             "cannot check {name}.awaits_import on all members:\n{}\nStart all members before the import begins. If they run, open \
              their listen.admin, or check the key yourself and add --skip-unreachable",
@@ -131,17 +175,20 @@ async fn closed_everywhere(name: &str, sources: &[Source], skip_unreachable: boo
 /// The members that take the data.
 pub(crate) struct ClusterClient {
     pub(crate) members: Vec<Source>,
-    credentials: Option<Credentials>,
+    pub(crate) credentials: Option<Credentials>,
     /// Which of them answered last.
     place: AtomicUsize,
+    accepts_fewer_members: bool,
 }
 
 pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
-    Ok(ClusterClient {
-        members: cluster.find_own_first().await?,
-        credentials: cluster.credentials()?,
-        place: AtomicUsize::new(0),
-    })
+    Ok(ClusterClient::new(cluster.find_own_first().await?, cluster.credentials()?))
+}
+
+impl ClusterClient {
+    pub(crate) fn new(members: Vec<Source>, credentials: Option<Credentials>) -> ClusterClient {
+        ClusterClient { members, credentials, place: AtomicUsize::new(0), accepts_fewer_members: false }
+    }
 }
 
 impl Target for ClusterClient {
@@ -171,6 +218,10 @@ impl Target for ClusterClient {
 
     fn print(&self, line: &str) {
         terminal::print_line(line);
+    }
+
+    fn check_server_count(&self, old_servers: usize) -> Result<(), String> {
+        fewer_members(self.members.len(), old_servers).filter(|_| !self.accepts_fewer_members).map_or(Ok(()), Err)
     }
 }
 

@@ -1,7 +1,7 @@
 //! `conclave snapshot`: backups of the state, taken from a running member, checked, made the beginning of a new
 //! ensemble, or loaded into a running one. It knows nothing of what stands in one.
 
-mod load;
+pub(crate) mod load;
 mod origin;
 mod pipe;
 mod progress;

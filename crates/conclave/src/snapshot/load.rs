@@ -148,12 +148,12 @@ async fn send(reached: &ClusterClient, part: &Part<'_>, may_replace: bool, reque
     Ok(())
 }
 
-fn amount(holdings: &DataUsage) -> String {
+pub(crate) fn amount(holdings: &DataUsage) -> String {
     format!("{} rows ({} bytes)", holdings.rows, holdings.bytes)
 }
 
 /// The name of the cluster and what it holds, from the first member that has a quorum.
-async fn look(reached: &ClusterClient) -> anyhow::Result<(String, LoadReport)> {
+pub(crate) async fn look(reached: &ClusterClient) -> anyhow::Result<(String, LoadReport)> {
     let mut failures = Vec::new();
     for member in &reached.members {
         let asked = async {

@@ -17,7 +17,9 @@ use crate::codec::{Reader, Writer};
 /// The first version of the peer protocol, which commit 82c7595 speaks.
 pub const FIRST_VERSION: u16 = 3;
 /// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
-pub const NEWEST_VERSION: u16 = 10;
+pub const NEWEST_VERSION: u16 = 11;
+/// From this version on, protocols write the rows of [`Formats::Seventh`].
+const SEVENTH_FORMATS_VERSION: u16 = 11;
 /// From this version on, members repair each other's logs without a leader, and store a committed entry in
 /// their [`DurableMark`](crate::DurableMark).
 pub(crate) const REPAIR_VERSION: u16 = 10;
@@ -116,7 +118,8 @@ impl FeatureLevel {
             LARGE_ROWS_VERSION => Formats::Third,
             SEPARATE_HISTORIES_VERSION => Formats::Fourth,
             DECISIONS_VERSION => Formats::Fifth,
-            QUESTIONS_VERSION.. => Formats::Sixth,
+            QUESTIONS_VERSION | REPAIR_VERSION => Formats::Sixth,
+            SEVENTH_FORMATS_VERSION.. => Formats::Seventh,
             _ => Formats::Second,
         }
     }
@@ -159,14 +162,15 @@ fn read_tables(reader: &mut Reader) -> Option<BTreeSet<TableId>> {
 
 #[cfg(test)]
 mod tests {
-    use state::Formats::{Fifth, First, Fourth, Second, Sixth, Third};
+    use state::Formats::{Fifth, First, Fourth, Second, Seventh, Sixth, Third};
 
     use super::*;
 
     #[test]
     fn newer_formats_wait_until_all_members_take_them() {
-        let formats = [3, 4, 5, 6, 7, 8, 9].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth, Sixth]);
+        let formats =
+            [3, 4, 5, 6, 7, 8, 9, 10, 11].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
+        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth, Sixth, Sixth, Seventh]);
     }
 
     #[test]

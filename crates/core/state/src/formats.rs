@@ -20,6 +20,9 @@ pub enum Formats {
     /// Version 6 of deltas and version 4 of snapshots, with the layouts of the preceding versions. Protocols may write
     /// the rows that came with peer protocol 9. Older releases cannot read these, and refuse a backup by its versions.
     Sixth,
+    /// The same versions. Protocols may write the rows that came with peer protocol 11, which older releases would
+    /// read but not obey.
+    Seventh,
 }
 
 impl Formats {
@@ -27,7 +30,7 @@ impl Formats {
         match self {
             Formats::First => 2,
             Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 3,
-            Formats::Sixth => 6,
+            Formats::Sixth | Formats::Seventh => 6,
         }
     }
 
@@ -35,7 +38,7 @@ impl Formats {
         match self {
             Formats::First => 1,
             Formats::Second | Formats::Third | Formats::Fourth | Formats::Fifth => 2,
-            Formats::Sixth => 4,
+            Formats::Sixth | Formats::Seventh => 4,
         }
     }
 }

@@ -97,6 +97,19 @@ pub trait AdminClient: Send + Sync {
 
     /// Prints a line on standard error.
     fn progress(&self, line: &str);
+
+    /// Asks the operator whether to go on.
+    ///
+    /// # Errors
+    /// The answer is no, or there is nobody to ask.
+    fn confirm(&self) -> Result<(), CommandError> {
+        Err(CommandError::Remote("nothing was changed: add --yes".to_owned()))
+    }
+
+    /// Deletes the data of a protocol, as a load of an empty backup does. Datasets that it shares with others stay.
+    fn delete_data<'a>(&'a self, protocol: &'a str) -> BoxFuture<'a, Result<(), CommandError>> {
+        Box::pin(std::future::ready(Err(CommandError::Remote(format!("cannot delete the data of {protocol}")))))
+    }
 }
 
 /// A request to an admin address has failed.

@@ -27,12 +27,25 @@ pub struct Survey {
     pub rows: u64,
     /// The connections that one member must take.
     pub connections: u64,
+    /// The number of servers in the old cluster, if they tell it.
+    pub servers: usize,
     /// The values that keys must have.
     pub needs: Vec<Need>,
     /// Differences for which the operator must choose the values, each with its remedy.
     pub problems: Vec<String>,
     /// The checks that were not possible, each with its remedy.
     pub unchecked: Vec<String>,
+}
+
+/// The problem of a move to fewer members than the old cluster has servers.
+#[must_use]
+pub fn fewer_members(members: usize, old_servers: usize) -> Option<String> {
+    (members < old_servers).then(|| {
+        format!(
+            "the old cluster has {old_servers} servers, and the new one only {members}. List all members in each file, or accept that \
+             with --fewer-members"
+        )
+    })
 }
 
 /// A value that a key must have.

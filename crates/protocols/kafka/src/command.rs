@@ -54,6 +54,10 @@ structure! {
         /// A throttled client is refused. Older clients do not know that error, and are only told to wait.
         is_strict: bool;
     }
+    tagged {
+        /// A broker has forwarded the request for its client.
+        0 is_forwarded: bool = false;
+    }
 }
 
 structure! {
@@ -276,7 +280,13 @@ mod tests {
                 version: 4,
                 body: Bytes::from_static(b"body"),
                 read_offset: 12,
-                options: RequestOptions { wants_report: true, rate: 1.5, tokens: -2.0, is_strict: true },
+                options: RequestOptions {
+                    wants_report: true,
+                    rate: 1.5,
+                    tokens: -2.0,
+                    is_strict: true,
+                    is_forwarded: true,
+                },
             },
             Command::Begin {
                 leader: 3001,

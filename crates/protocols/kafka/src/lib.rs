@@ -6,6 +6,7 @@
 //! | [`front_end`], [`settings`], [`ids`] | the description of the protocol for the program |
 //! | [`command`] | requests to the leader |
 //! | [`tables`], [`records`] | rows, metadata records and snapshots |
+//! | [`releases`] | the features of each release of Kafka |
 //! | [`prepare`], [`error`] | the decisions, as functions of state and request, and their errors |
 //! | [`migration`], [`translate`] | clusters from and to Kafka's own controllers, and their configuration |
 //! | [`balance`] | plans that move replicas between brokers, and `conclave kafka` |
@@ -33,6 +34,7 @@ mod migration;
 mod pages;
 mod prepare;
 mod records;
+mod releases;
 mod sample;
 mod serve;
 mod settings;

@@ -7,6 +7,7 @@ use frontend::ListenerSettings;
 use settings::{GIB, KIB, Keys, Kind, MIB, Presence, SettingKey, key, milliseconds, seconds};
 
 use crate::auth::sasl::MECHANISM_NAMES;
+use crate::releases::RELEASES;
 
 settings::section! {
     /// The section `[kafka]` of a member's configuration.
@@ -105,7 +106,7 @@ settings::section! {
     /// The settings that the leader decides by. The same on all members.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(crate) struct Rules {
-        /// One of [`FIRST_RELEASES`].
+        /// One of [`RELEASES`].
         first_release: &'static str = "4.0";
     }
     const RULES: "kafka" in Settings[rules] {
@@ -214,12 +215,9 @@ const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", list
     tls_client_optional: "Kafka: `ssl.client.auth=requested`.",
 });
 
-/// The releases of Kafka whose features a new cluster can begin with.
-const FIRST_RELEASES: [&str; 4] = ["3.9", "4.0", "4.1", "4.2"];
-
 const FIRST_RELEASE: &[SettingKey<Settings>] = &[key(
     "kafka.first_release",
-    Kind::Choice(|s| s.rules.first_release, |s, release| s.rules.first_release = release, &FIRST_RELEASES),
+    Kind::Choice(|s| s.rules.first_release, |s, release| s.rules.first_release = release, &RELEASES),
     Presence::Default,
     "Kafka release whose features a new cluster begins with (`kafka-storage format --release-version`). Older brokers are refused. \
      The same on all members.",

@@ -6,7 +6,7 @@ use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
 use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD};
-use crate::browser::{LISTENERS_REFUSED, TOKENS_REFUSED};
+use crate::browser::{LISTENERS_REFUSED, LOCKS_UNSUPPORTED, TOKENS_REFUSED};
 use crate::front_end::HOLDS;
 use crate::serve::{Shared, now_milliseconds};
 use crate::tables::locks::LOCKS;
@@ -21,6 +21,8 @@ impl ProtocolView for Shared {
         let mut tokens = self.auth.foreign_tokens.report(now_milliseconds(), TOKENS_REFUSED.warning());
         // `conclave status` offers `conclave why` for a subject, and that explains no address.
         tokens.subjects.clear();
+        let mut locks = self.unsupported_locks.report(now_milliseconds(), LOCKS_UNSUPPORTED.warning());
+        locks.subjects.clear();
         crate::bridge::summarize(&view, Summary::default())
             .figure("configurations", view.len(CONFIGS))
             // The public namespace has no row.
@@ -31,6 +33,7 @@ impl ProtocolView for Shared {
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(self.configs.refused_listeners.report(now_milliseconds(), LISTENERS_REFUSED.warning()))
             .problem(tokens)
+            .problem(locks)
             .problem(full.with_count(u64::from(limit > 0 && self.sessions.len() >= limit)).local())
     }
 

@@ -21,7 +21,13 @@ const REMOVED_BYTES_MAX: usize = 1 << 20;
 
 /// Why a live import does not begin.
 const HAS_DATA: &str =
-    "the cluster has data already for this protocol: import into another cluster, or use `conclave snapshot load`";
+    "the cluster has data already for this protocol: add --replace to delete them first. Nothing was changed";
+
+/// Follows the protocol's number in the key of the row with the source's addresses.
+const SOURCE: u8 = 5;
+
+/// The most bytes of those addresses.
+const SOURCE_BYTES_MAX: usize = 16 * 1024;
 
 /// Why a protocol does not open yet.
 const LAST_CHANGES: &str = "the last changes of the source may be missing: let `conclave import follow` finish, or add --new-history if \
@@ -132,6 +138,10 @@ impl LiveImport {
         let present = import_status(transaction.state(), protocol);
         let write = match &request.task {
             Task::Status => return Ok(Reply::Status(present)),
+            Task::Claim { addresses } => {
+                claim(transaction, protocol, present.is_some(), addresses)?;
+                return Ok(Reply::Status(present));
+            }
             Task::Open { new_history } => {
                 let present = present.ok_or("there is no import: start `conclave import follow` first")?;
                 return open(self, transaction, protocol, present, *new_history)
@@ -141,7 +151,7 @@ impl LiveImport {
         };
         match &present {
             Some(ImportStatus { stage: Stage::Open, .. }) => {
-                return Err("the import is over, and clients are served: nothing was changed".to_owned());
+                return Err(super::IS_OVER.to_owned());
             }
             Some(ImportStatus { id, .. }) if *id != write.expected => return Ok(Reply::Conflict(*id)),
             None if write.expected != RequestId::default() => return Ok(Reply::Conflict(RequestId::default())),
@@ -167,6 +177,32 @@ impl LiveImport {
         self.advance(transaction, protocol, write.revision)?;
         put(transaction, protocol, present, write, &edits)
     }
+}
+
+/// Notes the addresses of the source. An import that has begun goes on only with one of its earlier addresses.
+fn claim(
+    transaction: &mut Transaction<'_>,
+    protocol: ProtocolId,
+    has_begun: bool,
+    addresses: &[u8],
+) -> Result<(), String> {
+    fn list(addresses: &[u8]) -> BTreeSet<&[u8]> {
+        addresses.split(|byte| *byte == b',').collect()
+    }
+
+    if addresses.len() > SOURCE_BYTES_MAX {
+        return Err(format!("the addresses of the old servers have more than {SOURCE_BYTES_MAX} bytes"));
+    }
+    let key = [protocol.0, SOURCE];
+    let earlier = transaction.state().get(IMPORTS, &key).filter(|_| has_begun);
+    if let Some(earlier) = earlier.filter(|earlier| list(earlier.value()).is_disjoint(&list(addresses))) {
+        return Err(format!(
+            "these servers are another installation: the import began with {}. Name one of those, or add --replace to begin anew",
+            earlier.value().escape_ascii()
+        ));
+    }
+    transaction.put(IMPORTS, &key, addresses, LeaseId::NONE);
+    Ok(())
 }
 
 /// Whether a row is a lease of this protocol.

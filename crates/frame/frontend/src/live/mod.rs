@@ -37,11 +37,14 @@ use request::{Reply, Request, Task};
 /// The number under which members decide requests.
 pub const PROTOCOL: ProtocolId = ProtocolId(10);
 
-/// How far each import is, by the number of its protocol; and behind that number its leases, and the rows of its load.
+/// How far each import is, by the number of its protocol; and behind that number its leases, its source, and the rows of its load.
 pub(crate) const IMPORTS: TableId = TableId(0xa0);
 
 pub(crate) static TABLES: [TableSpec; 1] =
     [TableSpec { id: IMPORTS, name: "live imports", history: History::Unversioned }];
+
+/// Why a live import does not go on.
+pub const IS_OVER: &str = "the import is over, and clients are served. If that was a rehearsal, add --replace to begin anew. Nothing was changed";
 
 /// No member has answered a request. The leader may have carried it out all the same.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +61,14 @@ pub trait Target: Send + Sync {
 
     /// Shows people a line.
     fn print(&self, line: &str);
+
+    /// Checks that the members can take the place of this many old servers.
+    ///
+    /// # Errors
+    /// They are fewer, and the operator has not accepted that.
+    fn check_server_count(&self, _old_servers: usize) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// How far the import of a protocol's data is. `None`: there was none.

@@ -12,6 +12,7 @@
 //!                         4 count   table, number of rows (8)
 //!              3 open   whether revisions jump ahead (1)
 //!              4 a request of a [load](super::load)
+//!              5 claim  the addresses of the source, separated by commas, up to the end
 //! status     format (1), stage (1), request ID (16), revision (8), position
 //! ```
 
@@ -72,6 +73,8 @@ pub(super) enum Task<'a> {
     Write(WriteBatch<'a>),
     /// Have the protocol open.
     Open { new_history: bool },
+    /// Note the addresses of the source, unless the import began with others.
+    Claim { addresses: &'a [u8] },
 }
 
 #[derive(Clone, Debug)]
@@ -133,6 +136,7 @@ pub(super) enum Reply {
 const STATUS: u8 = 1;
 const WRITE: u8 = 2;
 const OPEN: u8 = 3;
+const CLAIM: u8 = 5;
 
 const ROW: u8 = 1;
 const REMOVE: u8 = 2;
@@ -273,6 +277,7 @@ impl Request<'_> {
         let mut bytes = vec![FORMAT, self.protocol.0];
         match &self.task {
             Task::Status => bytes.push(STATUS),
+            Task::Claim { addresses } => bytes.extend([&[CLAIM], *addresses].concat()),
             Task::Open { new_history } => bytes.extend_from_slice(&[OPEN, u8::from(*new_history)]),
             Task::Write(WriteBatch { expected, id, revision, is_equal, position, edits }) => {
                 bytes.reserve(edits.len() + position.len() + 64);
@@ -296,6 +301,7 @@ impl Request<'_> {
         let protocol = ProtocolId(input.byte()?);
         let task = match input.byte()? {
             STATUS => Task::Status,
+            CLAIM => Task::Claim { addresses: std::mem::take(&mut input.0) },
             OPEN => Task::Open { new_history: input.flag()? },
             WRITE => Task::Write(WriteBatch {
                 expected: input.id()?,

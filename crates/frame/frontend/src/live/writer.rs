@@ -71,6 +71,28 @@ impl ImportWriter {
         self.status.as_ref()
     }
 
+    /// See [`Target::check_server_count`]. Only the beginning of an import asks.
+    ///
+    /// # Errors
+    /// The members are too few.
+    pub fn check_server_count(&self, old_servers: usize) -> Result<(), String> {
+        if self.status.is_some() { Ok(()) } else { self.target.check_server_count(old_servers) }
+    }
+
+    /// Names the source by its addresses, for a system that has no cluster ID.
+    ///
+    /// # Errors
+    /// The import began with other addresses, or the members do not answer.
+    pub async fn claim(&self, addresses: &[String]) -> Result<(), String> {
+        let addresses = addresses.join(",").to_lowercase();
+        let task = Task::Claim { addresses: addresses.as_bytes() };
+        match self.ask(&Request { protocol: self.protocol, task }.encode()).await? {
+            // An older leader cannot read the request, and compares no addresses.
+            Reply::Refused(why) if why != UNREADABLE => Err(why),
+            _ => Ok(()),
+        }
+    }
+
     /// Shows people a line.
     pub fn print(&self, line: &str) {
         self.target.print(line);

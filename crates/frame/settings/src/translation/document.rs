@@ -51,6 +51,8 @@ pub struct Document<'a> {
     values: BTreeMap<String, String>,
     /// Sentences about what was not taken over, or not as it stood.
     pub remarks: Vec<String>,
+    /// The names of the settings that have no effect, by the reason. They share one remark.
+    needless: BTreeMap<&'static str, Vec<String>>,
     /// Sentences about what makes a translation wrong: with these there is none.
     pub problems: Vec<String>,
 }
@@ -68,6 +70,7 @@ impl<'a> Document<'a> {
             members: Vec::new(),
             values: BTreeMap::new(),
             remarks: settings.replaced.clone(),
+            needless: BTreeMap::new(),
             problems: Vec::new(),
         }
     }
@@ -126,6 +129,11 @@ impl<'a> Document<'a> {
         self.remarks.push(format!("{}: {why}", setting.shown()));
     }
 
+    /// Says that the members need no such setting.
+    pub fn note_needless(&mut self, name: &str, reason: &'static str) {
+        self.needless.entry(reason).or_default().push(name.to_owned());
+    }
+
     /// Says why there is no translation because of a setting.
     pub fn refuse(&mut self, setting: &SourceSetting, why: &str) {
         self.problems.push(format!("{}: {why}", setting.shown()));
@@ -172,6 +180,10 @@ impl<'a> Document<'a> {
                 "data = {}: the systemd unit cannot write there. Use {UNIT_FOLDER}, or give the folder to the user conclave",
                 self.data
             ));
+        }
+        if !self.needless.is_empty() {
+            let groups = self.needless.iter().map(|(reason, names)| format!("{} ({reason})", names.join(", ")));
+            self.remarks.push(format!("no effect: {}", groups.collect::<Vec<_>>().join("; ")));
         }
         let text = self.text(&addresses);
         let checked = self.schema.check(&text);

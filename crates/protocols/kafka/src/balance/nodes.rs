@@ -8,6 +8,7 @@ use placement::{Node, NodeState, Rebalance, Rules};
 
 use super::model::{Broker, Model};
 use super::sizes::Sizes;
+use crate::prepare::is_cordoned;
 use crate::records::RegisterBrokerRecord;
 
 /// The weight of the broker with the smallest disks.
@@ -16,6 +17,8 @@ const SMALLEST_WEIGHT: u128 = 10;
 const LARGEST_WEIGHT: u32 = 10_000;
 
 const NO_RACK: &str = "it has no broker.rack, and other brokers have one";
+
+const CORDONED: &str = "all its log directories are cordoned";
 
 /// The brokers without a rack, if others have one.
 pub(crate) fn brokers_without_rack<'b>(brokers: impl Iterator<Item = &'b RegisterBrokerRecord>) -> BTreeSet<i32> {
@@ -96,6 +99,7 @@ impl Model {
         let broker = &self.brokers[&id];
         match () {
             () if broker.is_absent() => None,
+            () if broker.record.as_ref().is_some_and(is_cordoned) => Some(CORDONED),
             () if broker.is_stopping() => Some("it is in controlled shutdown"),
             () if sizes.is_outdated(id, self.now_milliseconds) => {
                 Some("it has not answered DescribeLogDirs in the last 2 minutes")
@@ -151,7 +155,10 @@ impl Model {
     pub(super) fn balance_obstacle(&self) -> Option<String> {
         let mut staying = self.brokers.iter().filter(|(id, _)| !self.balance.is_draining(**id));
         staying.find_map(|(id, broker)| match &self.planner.node(broker.node).refusal {
-            Some(refusal) if refusal != NO_RACK => Some(format!("broker {id} takes no replica: {refusal}")),
+            // These two refusals last until an operator acts, so the other brokers are balanced meanwhile.
+            Some(refusal) if refusal != NO_RACK && refusal != CORDONED => {
+                Some(format!("broker {id} takes no replica: {refusal}"))
+            }
             None if broker.is_absent() && self.replicas_of(*id) > 0 => {
                 Some(format!("broker {id} has replicas, and does not run"))
             }

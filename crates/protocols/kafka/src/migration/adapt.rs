@@ -6,18 +6,19 @@ use state::State;
 
 use super::listed;
 use super::replica::change;
-use crate::prepare::{InvalidSetting, KAFKA_3_9, SUPPORTED_FEATURES, invalid_setting, tiered_topics};
+use crate::prepare::{InvalidSetting, address_range, invalid_setting, tiered_topics};
 use crate::records::{ConfigRecord, FeatureLevelRecord};
+use crate::releases::{KAFKA_3_9, SUPPORTED_FEATURES};
 use crate::tables::{METADATA_VERSION, Tables};
 
 /// Changes what has to change. Returns lines for the report.
 ///
 /// # Errors
 /// The metadata has a guard or a feature that the ensemble lacks, or a running broker that is too old.
-pub(super) fn adapt(state: &mut State) -> Result<Vec<String>, String> {
+pub(super) fn adapt(state: &mut State, may_lower_features: bool) -> Result<Vec<String>, String> {
     let mut lines = old_brokers(Tables(state))?;
     refuse_guards(Tables(state))?;
-    lines.extend(lower_features(state)?);
+    lines.extend(lower_features(state, may_lower_features)?);
     lines.extend(fit_settings(state)?);
     lines.extend(tiered_storage(Tables(state)));
     Ok(lines)
@@ -65,11 +66,12 @@ fn tiered_storage(tables: Tables<'_>) -> Option<String> {
 
 fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {
     let ranges = tables.access_entries().into_iter().filter(|entry| entry.host.contains('/'));
+    let ranges = ranges.filter(|entry| address_range(&entry.host).is_none());
     let ranges: BTreeSet<String> =
         ranges.map(|entry| format!("{} from {} on {:?}", entry.principal, entry.host, entry.resource_name)).collect();
     if !ranges.is_empty() {
         return Err(format!(
-            "ACLs for address ranges are not supported. Replace these before the move: {}",
+            "the address ranges of these ACLs need a form like 10.0.0.0/8 or fd00::/8. Replace them before the move: {}",
             listed(ranges)
         ));
     }
@@ -85,7 +87,7 @@ fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {
 }
 
 /// Brokers speak to controllers as the levels say, so each must be one that the ensemble knows.
-fn lower_features(state: &mut State) -> Result<Vec<String>, String> {
+fn lower_features(state: &mut State, is_allowed: bool) -> Result<Vec<String>, String> {
     let mut lines = Vec::new();
     for (name, level) in Tables(state).features() {
         let Some(&(_, lowest, highest)) = SUPPORTED_FEATURES.iter().find(|(known, ..)| *known == name) else {
@@ -94,6 +96,12 @@ fn lower_features(state: &mut State) -> Result<Vec<String>, String> {
         if level < lowest {
             return Err(format!(
                 "the level of {name} is {level}, and at least {lowest} is needed: upgrade it with kafka-features before the move"
+            ));
+        }
+        if level > highest && !is_allowed {
+            return Err(format!(
+                "the level of {name} is {level}, and members know {highest} at most. Use a newer Conclave, or add --lower-features: \
+                 the brokers then turn off all that needs a higher level"
             ));
         }
         if level > highest {

@@ -51,6 +51,9 @@ struct ImportArguments {
     /// Import although acknowledged changes may be missing: for a rehearsal, or if the other folders are lost
     #[arg(long)]
     allow_incomplete: bool,
+    /// Import a cluster of a newer Kafka, and lower its features to the levels that Conclave knows
+    #[arg(long)]
+    lower_features: bool,
 }
 
 /// The commands `conclave import kafka` and `conclave export kafka`.
@@ -105,7 +108,7 @@ fn read(wanted: &ImportArguments, now: SystemTime) -> Result<Metadata, String> {
     }
     let mut lines = completeness::check(newest, &replicas, wanted.allow_incomplete, now)?;
     let mut state = newest.state.clone();
-    lines.extend(adapt::adapt(&mut state)?);
+    lines.extend(adapt::adapt(&mut state, wanted.lower_features)?);
     let epoch = newest.epoch;
     let end_offset = newest.end_offset;
     let quorum = Quorum { cluster_id, epoch, start_offset: end_offset, end_offset, ..Quorum::default() };

@@ -121,6 +121,7 @@ fn attempt(nodes: &[&Node], allow_incomplete: bool) -> Result<Metadata, String> 
         folders: nodes.iter().map(|node| node.folder()).collect(),
         cluster_id: None,
         allow_incomplete,
+        lower_features: false,
     })
 }
 
@@ -129,6 +130,7 @@ fn import_from(folder: &Path) -> Result<Metadata, String> {
         folders: vec![folder.to_owned()],
         cluster_id: Some("cluster".into()),
         allow_incomplete: false,
+        lower_features: false,
     })
 }
 
@@ -339,37 +341,36 @@ fn a_transaction_counts_only_if_it_ends() {
 }
 
 #[test]
-fn a_cluster_of_a_later_release_gets_the_newest_level_that_is_known() {
-    let log = Log::new(&[1]).with(feature(METADATA_VERSION, 33)).with(feature("share.version", 2));
+fn no_level_of_kafka_4_4_falls_and_address_ranges_stay() {
+    let range = AccessControlEntryRecord { host: "10.0.0.0/8".into(), ..AccessControlEntryRecord::default() };
+    let log = Log::new(&[1]).with(feature(METADATA_VERSION, 33)).with(feature("share.version", 2)).with(range.clone());
     let imported = attempt(&[&log.at(1)], false).unwrap();
-    assert_eq!(Tables(&imported.state).features(), [(METADATA_VERSION.into(), 29), ("share.version".into(), 1)]);
-    assert_says(&imported, "metadata.version is 29 from now on, and was 33");
-    assert_says(&imported, "share.version is 1 from now on, and was 2");
+    assert_eq!(Tables(&imported.state).features(), [(METADATA_VERSION.into(), 33), ("share.version".into(), 2)]);
+    assert_eq!(Tables(&imported.state).access_entries(), [range]);
+}
+
+#[test]
+fn the_features_of_a_later_release_are_lowered_only_on_request() {
+    let node = Log::new(&[1]).with(feature("share.version", 9)).at(1);
+    assert_refused(&[&node], "--lower-features");
+
+    let folders = vec![node.folder()];
+    let wanted = ImportArguments { folders, cluster_id: None, allow_incomplete: false, lower_features: true };
+    assert_says(&run(&wanted).unwrap(), "share.version is 2 from now on, and was 9");
 }
 
 #[test]
 fn features_and_guards_that_members_lack_are_refused() {
-    let range = AccessControlEntryRecord { host: "10.0.0.0/8".into(), ..AccessControlEntryRecord::default() };
+    let range = AccessControlEntryRecord { host: "[fd00::]/8".into(), ..AccessControlEntryRecord::default() };
     let token = DelegationTokenRecord { owner: "User:alice".into(), ..DelegationTokenRecord::default() };
     for (record, words) in [
-        (Record::from(range), "10.0.0.0/8"),
+        (Record::from(range), "[fd00::]/8"),
         (token.into(), "those of User:alice"),
         (feature("future.version", 1).into(), "future.version is not supported"),
         (feature(METADATA_VERSION, 3).into(), "at least 7"),
     ] {
         assert_refused(&[&Log::new(&[1]).with(record).at(1)], words);
     }
-}
-
-#[test]
-fn the_refusal_names_each_acl_for_an_address_range() {
-    let range = |id, host: &str| AccessControlEntryRecord {
-        id: Uuid::from_u128(id),
-        host: host.into(),
-        ..AccessControlEntryRecord::default()
-    };
-    let log = Log::new(&[1]).with(range(1, "10.0.0.0/8")).with(range(2, "192.0.2.0/24"));
-    assert_refused(&[&log.at(1)], r#"10.0.0.0/8 on "",  from 192.0.2.0/24"#);
 }
 
 /// Whether a change of a topic's setting succeeds.

@@ -14,10 +14,11 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAcls
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::authorize::{CLUSTER, CLUSTER_NAME};
+use super::authorize::{CLUSTER, CLUSTER_NAME, address_range};
 use super::decision::Decision;
 use crate::error::{ApiError, outcome};
 use crate::records::{AccessControlEntryRecord, RemoveAccessControlEntryRecord};
+use crate::releases::ADDRESS_RANGES_LEVEL;
 use crate::tables::row_value;
 
 /// In a filter: any type, any operation.
@@ -35,7 +36,7 @@ impl Decision<'_, '_> {
         self.check_authorizer()?;
         let mut created = BTreeSet::new();
         let results = self.each(request.creations.iter(), |decision, wanted| {
-            let checked = check(wanted);
+            let checked = check(wanted, decision.cluster.level);
             let (code, message) = outcome(&checked);
             if let Ok(entry) = checked
                 && !decision.has_entry(&entry)
@@ -120,7 +121,8 @@ impl Decision<'_, '_> {
     }
 }
 
-fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
+/// `level` is the `metadata.version`.
+fn check(wanted: &AclCreation, level: i16) -> Result<AccessControlEntryRecord, ApiError> {
     let refused =
         |what: &str, value: i8| ApiError::new(ResponseError::InvalidRequest, format!("Invalid {what} {value}"));
     if !(2..=7).contains(&wanted.resource_type) {
@@ -148,9 +150,12 @@ fn check(wanted: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     if wanted.host.is_empty() {
         return invalid("Host pattern cannot be null or empty".to_owned());
     }
-    if wanted.host.contains('/') {
-        let message = "CIDR-based ACL host patterns are not supported: create an entry for each address.";
+    if wanted.host.contains('/') && level < ADDRESS_RANGES_LEVEL {
+        let message = "CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.";
         return Err(ApiError::new(ResponseError::UnsupportedVersion, message));
+    }
+    if wanted.host.contains('/') && address_range(&wanted.host).is_none() {
+        return invalid(format!("Invalid CIDR notation '{}': use a form like 10.0.0.0/8", wanted.host));
     }
     Ok(AccessControlEntryRecord {
         id: Uuid::nil(),

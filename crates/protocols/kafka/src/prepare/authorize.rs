@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use frontend::credentials::Network;
+
 use super::decision::Decision;
 use crate::records::AccessControlEntryRecord;
 use crate::settings::Rules;
@@ -55,6 +57,31 @@ fn as_in_java(host: &str) -> String {
     }
 }
 
+/// The range that the host of an ACL names, as in `10.0.0.0/8`. `None` for any other host.
+pub(crate) fn address_range(host: &str) -> Option<Network> {
+    let (address, prefix) = host.split_once('/')?;
+    if address.contains(':') {
+        return Network::parse(host);
+    }
+
+    // Kafka reads decimal digits here, also after leading zeros.
+    let number = |text: &str, digits: usize| {
+        let is_plain = text.len() <= digits && text.bytes().all(|byte| byte.is_ascii_digit());
+        text.parse::<u8>().ok().filter(|_| is_plain)
+    };
+    let octets: Vec<u8> = address.split('.').map(|octet| number(octet, 3)).collect::<Option<_>>()?;
+    let address = IpAddr::from(<[u8; 4]>::try_from(octets).ok()?);
+    Network::parse(&format!("{address}/{}", number(prefix, 2)?))
+}
+
+/// Whether the host of an ACL means this client.
+fn covers_host(pattern: &str, host: &str) -> bool {
+    match address_range(pattern) {
+        Some(range) => host.parse().is_ok_and(|address| range.contains(address)),
+        None => pattern == "*" || pattern == host,
+    }
+}
+
 impl Decision<'_, '_> {
     pub(super) fn demand_on_cluster(&self, operation: Operation) -> bool {
         self.demand(operation, CLUSTER, CLUSTER_NAME)
@@ -103,8 +130,7 @@ impl Decision<'_, '_> {
     }
 
     fn is_meant(&self, entry: &AccessControlEntryRecord, host: &str) -> bool {
-        (entry.principal == self.request().principal || entry.principal == EVERYONE)
-            && (entry.host == "*" || entry.host == host)
+        (entry.principal == self.request().principal || entry.principal == EVERYONE) && covers_host(&entry.host, host)
     }
 }
 

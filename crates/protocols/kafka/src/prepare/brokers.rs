@@ -19,6 +19,7 @@ use crate::records::{
     BrokerRegistrationChangeRecord, Endpoint, FeatureRange, ProducerIdsRecord, RegisterBrokerRecord,
     UnregisterBrokerRecord,
 };
+use crate::releases::CORDONS_LEVEL;
 use crate::settings::Rules;
 use crate::tables::{METADATA_VERSION, Session, Tables, row_value};
 
@@ -41,7 +42,8 @@ pub(crate) fn heartbeat_answer(
     let changes = request.want_shut_down
         || broker.fenced && !request.want_fence && is_caught_up
         || !broker.fenced && request.want_fence
-        || !lost_directories(&broker, request).is_empty();
+        || !lost_directories(&broker, request).is_empty()
+        || new_cordons(tables, &broker, request).is_some();
     let answer = BrokerHeartbeatResponse::default().with_is_caught_up(is_caught_up).with_is_fenced(broker.fenced);
     (!changes).then_some(answer)
 }
@@ -50,6 +52,28 @@ pub(crate) fn heartbeat_answer(
 fn lost_directories(broker: &RegisterBrokerRecord, request: &BrokerHeartbeatRequest) -> BTreeSet<Uuid> {
     let offline: BTreeSet<&Uuid> = request.offline_log_dirs.iter().collect();
     broker.log_dirs.iter().filter(|directory| offline.contains(directory)).copied().collect()
+}
+
+/// The cordoned directories of a heartbeat, if they differ from the registered ones. A broker that starts names none yet.
+fn new_cordons(
+    tables: Tables<'_>,
+    broker: &RegisterBrokerRecord,
+    request: &BrokerHeartbeatRequest,
+) -> Option<Vec<Uuid>> {
+    let named: BTreeSet<&Uuid> = request.cordoned_log_dirs.as_ref()?.iter().collect();
+    if tables.metadata_version() < CORDONS_LEVEL {
+        return None;
+    }
+
+    // Only registered directories count, so a heartbeat cannot make the broker's row large.
+    let among_own = |listed: &BTreeSet<&Uuid>| -> Vec<Uuid> {
+        broker.log_dirs.iter().filter(|directory| listed.contains(directory)).copied().collect()
+    };
+    let cordoned = among_own(&named);
+    match &broker.cordoned_log_dirs {
+        Some(known) if among_own(&known.iter().collect()) == cordoned => None,
+        _ => Some(cordoned),
+    }
 }
 
 /// What becomes of a broker by a heartbeat.
@@ -156,6 +180,17 @@ impl Decision<'_, '_> {
             self.change_broker_once(|decision| Ok(decision.change_state(&broker, request, is_caught_up)? as u8))?;
         let next = states.into_iter().find(|&next| next as u8 == reached).expect("the list has all states");
         self.lose_directories(&broker, request)?;
+
+        if let Some(cordoned) = new_cordons(self.cluster.tables, &broker, request) {
+            let change = BrokerRegistrationChangeRecord {
+                broker_id: id,
+                broker_epoch: broker.broker_epoch,
+                cordoned_log_dirs: Some(cordoned),
+                ..Default::default()
+            };
+            self.effects.append(change.into());
+        }
+
         Ok(BrokerHeartbeatResponse::default()
             .with_is_caught_up(is_caught_up)
             .with_is_fenced(matches!(next, Next::Fenced | Next::Stopped))

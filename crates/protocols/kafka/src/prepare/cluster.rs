@@ -1,12 +1,13 @@
 //! The cluster as decisions see it: the tables, the settings, and the brokers, which a step reads once if it needs them.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
 use super::acls::index::Acls;
 use crate::records::{PartitionRecord, RegisterBrokerRecord};
+use crate::releases::ELIGIBLE_REPLICAS_LEVEL;
 use crate::settings::Rules;
 use crate::tables::balance::Balance;
 use crate::tables::{ELIGIBLE_REPLICAS, Tables};
@@ -52,9 +53,6 @@ pub(super) struct Cluster<'s> {
     /// The topic that was looked at last: partitions of one topic come one behind the other.
     topic: RefCell<Option<(Uuid, TopicRules)>>,
 }
-
-/// The first `metadata.version` whose partition records hold eligible replicas.
-pub(super) const ELIGIBLE_REPLICAS_LEVEL: i16 = 23;
 
 impl<'s> Cluster<'s> {
     pub(super) fn new(tables: Tables<'s>, rules: &'s Rules) -> Cluster<'s> {
@@ -174,6 +172,13 @@ pub(crate) fn cluster_min_in_sync(tables: Tables<'_>) -> Option<u32> {
 /// Whether the log directory of a broker's replica works.
 pub(crate) fn has_replica_directory(broker: &RegisterBrokerRecord, partition: &PartitionRecord) -> bool {
     is_online(broker, directory_of(partition, broker.broker_id))
+}
+
+/// Whether all log directories of a broker are cordoned. Such a broker takes no new replica.
+pub(crate) fn is_cordoned(broker: &RegisterBrokerRecord) -> bool {
+    let Some(cordoned) = &broker.cordoned_log_dirs else { return false };
+    let cordoned: BTreeSet<&Uuid> = cordoned.iter().collect();
+    !broker.log_dirs.is_empty() && broker.log_dirs.iter().all(|directory| cordoned.contains(directory))
 }
 
 fn is_online(broker: &RegisterBrokerRecord, directory: Uuid) -> bool {

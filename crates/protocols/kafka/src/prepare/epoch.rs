@@ -7,36 +7,12 @@ use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::log_writer::{LogWriter, append_epoch, append_voters};
 use crate::command::Voter;
 use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record};
+use crate::releases::{KAFKA_3_9, first_features};
 use crate::settings::Rules;
 use crate::tables::{
-    BROKERS, ELIGIBLE_REPLICAS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, TOPICS, Tables,
-    partition_key, read_row, row_value,
+    BROKERS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, TOPICS, Tables, partition_key, read_row,
+    row_value,
 };
-
-/// Features that records can be written for: name, lowest and highest level.
-pub(crate) const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
-    (METADATA_VERSION, 7, 29),
-    ("group.version", 0, 1),
-    ("transaction.version", 0, 2),
-    (ELIGIBLE_REPLICAS, 0, 1),
-    ("share.version", 0, 1),
-    ("streams.version", 0, 1),
-];
-
-/// The highest `metadata.version` that brokers of Kafka 3.9 know. They are the oldest that are supported.
-pub(crate) const KAFKA_3_9: i16 = 21;
-
-/// The features that a new cluster begins with: the levels that all brokers know from this release of Kafka on.
-fn first_features(release: &str) -> Vec<(&'static str, i16)> {
-    const OF_4_0: [(&str, i16); 3] = [("group.version", 1), ("transaction.version", 2), (ELIGIBLE_REPLICAS, 1)];
-    const OF_4_2: [(&str, i16); 2] = [("share.version", 1), ("streams.version", 1)];
-    match release {
-        "3.9" => vec![(METADATA_VERSION, KAFKA_3_9)],
-        "4.1" => [&[(METADATA_VERSION, 27)][..], &OF_4_0].concat(),
-        "4.2" => [&[(METADATA_VERSION, 29)][..], &OF_4_0, &OF_4_2].concat(),
-        _ => [&[(METADATA_VERSION, 25)][..], &OF_4_0].concat(),
-    }
-}
 
 /// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips far more). A quiet cluster
 /// never comes so far: [`note_revision`] notes the revision before.

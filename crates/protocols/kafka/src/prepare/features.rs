@@ -7,11 +7,11 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use super::cluster::{BROKER, ELIGIBLE_REPLICAS_LEVEL, MIN_IN_SYNC};
+use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::decision::Decision;
-use super::epoch::SUPPORTED_FEATURES;
 use crate::error::{ApiError, outcome};
 use crate::records::{ConfigRecord, FeatureLevelRecord, Record};
+use crate::releases::{self, ELIGIBLE_REPLICAS_LEVEL, NEW_RECORDS, SUPPORTED_FEATURES};
 use crate::tables::{ELIGIBLE_REPLICAS, METADATA_VERSION};
 
 /// The protocol between controllers, which is no part of the metadata. Its level says that the log has a list of voters.
@@ -22,9 +22,6 @@ pub(super) const KRAFT_LEVEL: i16 = 1;
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
-
-/// Levels of `metadata.version` whose records older levels cannot read.
-const NEW_RECORDS: [i16; 7] = [8, 11, 13, 14, 15, 17, 23];
 
 /// Answers since this version tell only the outcome of the whole.
 const WITHOUT_RESULTS: i16 = 2;
@@ -108,6 +105,9 @@ impl Decision<'_, '_> {
         let (_, lowest, highest) = supported.ok_or("The controllers do not support it.")?;
         if !(*lowest..=*highest).contains(&level) {
             return Err(format!("The controllers support versions {lowest} to {highest}."));
+        }
+        if releases::formats_of(name, level) > self.cluster.tables.0.formats() {
+            return Err("Upgrade all members of Conclave first, and run `conclave upgrade finish`.".to_owned());
         }
         for broker in self.cluster.brokers().values() {
             let range = broker.features.iter().find(|feature| feature.name == name);

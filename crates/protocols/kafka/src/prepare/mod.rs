@@ -40,14 +40,16 @@ use kafka_protocol::messages::ApiKey;
 use node::{Context, Protocol, ProtocolId, Step};
 use state::{LeaseId, TableSpec, Transaction};
 
-pub(crate) use self::authorize::Operation;
+pub(crate) use self::authorize::{Operation, address_range};
 pub(crate) use self::balance::remove_throttles;
 pub(crate) use self::brokers::{has_room_for, heartbeat_answer};
-pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync, has_replica_directory};
+pub(crate) use self::cluster::{TOPIC as TOPIC_RESOURCE, cluster_min_in_sync, has_replica_directory, is_cordoned};
 pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting, tiered_topics};
+#[cfg(any(test, feature = "oracle"))]
+pub(crate) use self::configs::known_settings;
 pub(crate) use self::elections::ELECTIONS;
-pub(crate) use self::epoch::{KAFKA_3_9, SUPPORTED_FEATURES, skip_ahead};
+pub(crate) use self::epoch::skip_ahead;
 pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};
 pub(crate) use self::partition::RECOVERING;

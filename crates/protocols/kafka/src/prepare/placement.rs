@@ -4,7 +4,8 @@
 //!
 //! 1. The first replica is on an unfenced broker, so the partition has a leader at once.
 //! 2. The replicas of a partition are in as many racks as possible. Brokers without a rack count as one rack.
-//! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers that drain or shut down get none.
+//! 3. Within a rack, fenced brokers get a replica only after all unfenced ones. Brokers that drain, shut down or
+//!    have only cordoned directories get none.
 //! 4. Brokers with a full disk get none, unless a partition needs them, or too few others would remain. See [`avoid_full`].
 //! 5. Leaders and followers rotate over racks and brokers.
 //!
@@ -23,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::error::ResponseError;
 use state::Work;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, is_cordoned};
 use super::random::Random;
 use crate::error::ApiError;
 
@@ -79,7 +80,9 @@ pub(super) fn place(
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     // A broker that stops gets nothing new. Once it has stopped, it is one of the fenced.
     let staying = cluster.brokers().values().filter(|broker| broker.fenced || !broker.in_controlled_shutdown);
-    let (draining, usable): (Vec<_>, Vec<_>) = staying.partition(|broker| cluster.is_draining(broker.broker_id));
+    let (cordoned, open): (Vec<_>, Vec<_>) = staying.partition(|broker| is_cordoned(broker));
+    let (draining, usable): (Vec<_>, Vec<_>) =
+        open.into_iter().partition(|broker| cluster.is_draining(broker.broker_id));
     for broker in usable {
         let rack = racks.entry(broker.rack.as_deref()).or_default();
         let ring = if cluster.is_fenced(broker) { &mut rack.fenced } else { &mut rack.unfenced };
@@ -100,6 +103,12 @@ pub(super) fn place(
              `conclave kafka undrain {}`.",
             draining.len(),
             first.broker_id
+        ));
+    }
+    if (unfenced == 0 || replicas > all) && !cordoned.is_empty() {
+        return refused(format!(
+            "{} broker(s) have all their log directories cordoned, and {all} other(s) remain, {unfenced} of them unfenced.",
+            cordoned.len()
         ));
     }
     if unfenced == 0 {

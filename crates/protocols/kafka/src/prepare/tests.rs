@@ -7,6 +7,7 @@ mod guards;
 mod kafka;
 mod large;
 mod loaded;
+mod newest;
 mod partial_faults;
 mod releases;
 mod restored;

@@ -15,7 +15,7 @@ use kafka_protocol::messages::{
 use uuid::Uuid;
 
 use super::authorize::{Operation, TOPIC};
-use super::cluster;
+use super::cluster::{self, is_cordoned};
 use super::configs::{Resource, Setting};
 use super::decision::{Decision, RECORDS, distinct};
 use super::placement::place;
@@ -176,7 +176,7 @@ impl Decision<'_, '_> {
         partitions.collect()
     }
 
-    /// The brokers that a client chose for a partition: registered, each once, and as many as for the other partitions.
+    /// The brokers that a client chose for a partition: registered and not cordoned, each once, and as many as for the other partitions.
     pub(super) fn check_assignment(&self, brokers: &[BrokerId], replicas: Option<usize>) -> Result<Vec<i32>, ApiError> {
         let brokers: Vec<i32> = brokers.iter().map(|broker| broker.0).collect();
         let refused = |message: String| Err(ApiError::new(ResponseError::InvalidReplicaAssignment, message));
@@ -184,9 +184,14 @@ impl Decision<'_, '_> {
             return refused("The manual partition assignment includes an empty replica list.".to_owned());
         }
         for (place, broker) in brokers.iter().enumerate() {
-            if !self.cluster.brokers().contains_key(broker) {
+            let Some(registered) = self.cluster.brokers().get(broker) else {
                 return refused(format!(
                     "The manual partition assignment includes broker {broker}, but no such broker is registered."
+                ));
+            };
+            if is_cordoned(registered) {
+                return refused(format!(
+                    "The manual partition assignment includes broker {broker}, but all its log directories are cordoned."
                 ));
             }
             if brokers[..place].contains(broker) {

@@ -30,6 +30,10 @@ macro_rules! records {
         }
 
         impl Record {
+            /// The number, the name and the newest version of each kind.
+            #[cfg(any(test, feature = "oracle"))]
+            pub(crate) const KINDS: &[(u16, &str, i16)] = &[$(($key, stringify!($record), $max),)*];
+
             /// The record's name in Kafka's schemas.
             pub(crate) fn name(&self) -> &'static str {
                 match self {

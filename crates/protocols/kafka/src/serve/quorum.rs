@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::fetch::METADATA_TOPIC;
 use super::followers::note_followers;
 use super::shared::{Shared, endpoint};
-use crate::prepare::SUPPORTED_FEATURES;
+use crate::releases::SUPPORTED_FEATURES;
 use crate::tables::{Quorum, Tables};
 use crate::wire::APIS;
 

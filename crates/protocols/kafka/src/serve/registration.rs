@@ -8,7 +8,8 @@ use node::Handle;
 use tracing::{info, warn};
 
 use super::shared::Shared;
-use crate::prepare::{KAFKA_3_9, has_room_for};
+use crate::prepare::has_room_for;
+use crate::releases::KAFKA_3_9;
 use crate::settings::Rules;
 use crate::tables::{METADATA_VERSION, Tables};
 

@@ -292,7 +292,8 @@ async fn decide_within_quota(
     is_forwarded: bool,
 ) -> Result<Bytes, ResponseError> {
     let Some(strict_since) = strict_since(frame.key) else {
-        return Ok(decide(shared, &sender, frame, i64::MIN, RequestOptions::default()).await?.0);
+        let options = RequestOptions { is_forwarded, ..RequestOptions::default() };
+        return Ok(decide(shared, &sender, frame, i64::MIN, options).await?.0);
     };
     // A broker makes an old client wait for the throttle time. Nothing does that for a client of this port.
     let is_strict = frame.version >= strict_since || !is_forwarded;

@@ -16,7 +16,8 @@ use state::{State, Transaction, Work};
 use uuid::Uuid;
 
 use crate::command::{Command, Reply, RequestOptions, Voter};
-use crate::prepare::{Kafka, SUPPORTED_FEATURES};
+use crate::prepare::Kafka;
+use crate::releases::SUPPORTED_FEATURES;
 use crate::settings::Rules;
 use crate::tables::{SPECS, Tables};
 

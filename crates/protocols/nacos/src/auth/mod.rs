@@ -126,6 +126,12 @@ pub(crate) fn has_previous_key(shared: &Shared) -> bool {
     shared.auth.previous_key(now_milliseconds()).is_some()
 }
 
+/// Whether the members have a key for the tokens of Nacos servers, and it has not signed this one.
+pub(crate) fn has_wrong_previous_key(shared: &Shared, token: &str) -> bool {
+    let key = shared.auth.previous_key(now_milliseconds());
+    key.zip(Token::read(token)).is_some_and(|(key, token)| !key.has_signed(&token))
+}
+
 pub(crate) fn has_administrator(shared: &Shared) -> bool {
     rows::has_administrator(&shared.member.view())
 }

@@ -28,9 +28,10 @@ const NO_PASSWORD: &str = "$2a$10$..............................................
 const EMPTY_DATABASE: &str = "the old servers seem to have an empty database, so the members keep their copies: restore it, or create any user there";
 
 pub(super) async fn run(run: &Run) {
+    let mut login = Login::default();
     loop {
         let next = Instant::now() + INTERVAL;
-        run.note(Side::Accounts, round(run).await);
+        run.note(Side::Accounts, round(run, &mut login).await);
         pause(super::PAUSE).await;
         while Instant::now() < next && !is_finishing(&run.shared.member.view()) {
             pause(super::PAUSE).await;
@@ -42,9 +43,36 @@ fn is_finishing(state: &State) -> bool {
     bridge::bridge(state).is_some_and(|row| row.finishing.is_some())
 }
 
-async fn round(run: &Run) -> Result<Findings, Failure> {
+/// Whether the bridge's own password still works. Its token outlasts a new password, but the next leader must log in.
+#[derive(Default)]
+struct Login {
+    /// The hash of the bridge's user in the last round.
+    hash: Option<String>,
+    is_refused: bool,
+}
+
+impl Login {
+    async fn check(&mut self, run: &Run, found: &convert::Accounts, findings: &mut Findings) -> Result<(), Failure> {
+        let user = run.bridge.old.username.as_ref().and_then(|name| found.users.get(name));
+        let hash = user.map(|user| user.secrets.password_hash.clone());
+        if self.hash.is_some() && self.hash != hash {
+            self.is_refused = run.quick.client().is_password_refused().await?;
+        }
+        self.hash = hash;
+
+        if self.is_refused {
+            let cause =
+                "its password has changed, so the next leader cannot log in. Repeat the start command with the new one";
+            findings.refused.insert("the user of the bridge".to_owned(), cause.to_owned());
+        }
+        Ok(())
+    }
+}
+
+async fn round(run: &Run, login: &mut Login) -> Result<Findings, Failure> {
     let mut findings = Findings::default();
     let Some(found) = read(run, &mut findings).await? else { return Ok(findings) };
+    login.check(run, &found, &mut findings).await?;
     let changes = account_changes(&*run.newest_view().await?, found, &mut findings);
     for put in changes {
         let key = put.key.clone();

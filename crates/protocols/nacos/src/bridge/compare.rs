@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::pages::WAYS_OUT;
 use super::watch::Watch;
 use super::{PAUSE, Run, Side, accounts, configs, namespaces, old_services, services};
 use crate::migration::client::Failure;
@@ -114,9 +115,7 @@ pub(super) async fn finish(run: &Run, watch: &mut Watch, skips_refused: bool, is
         Ok(Some(DIFFERENT)) if !is_last_attempt => return false,
         Ok(Some(obstacle)) => Change::Resume(obstacle.to_owned()),
         Ok(None) => Change::End("was finished".to_owned()),
-        Err(cause) => {
-            Change::Resume(format!("the bridge is broken: {cause}. If the old servers are lost, use --abandon"))
-        }
+        Err(cause) => Change::Resume(format!("the bridge is broken: {cause}. {WAYS_OUT}")),
     };
     // The command shows the report beside an obstacle.
     run.report_once().await;

@@ -228,7 +228,9 @@ impl Run {
     fn findings(&self, earlier: &Report) -> Option<Report> {
         let health = self.lock_health();
         let mut failing = health.iter().filter_map(|health| health.failing.as_ref());
-        let failure = failing.find(|(since, _)| since.elapsed() >= TOLERANCE).map(|(_, cause)| cause.clone());
+        let failure = failing
+            .find(|(since, _)| since.elapsed() >= TOLERANCE)
+            .map(|(_, cause)| format!("{cause} (seen by the leader, {})", self.shared.member.status().name));
         if failure.is_none() && health[Side::Instances as usize].refusals.is_none() {
             return None;
         }

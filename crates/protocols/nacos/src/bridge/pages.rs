@@ -1,6 +1,6 @@
 //! Pages of the bridge on the admin address, for `conclave import follow nacos`. No answer holds the old servers' password.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -22,6 +22,7 @@ use crate::tables::bridge::{self, Compared, OldServers};
 
 pub(crate) const STATUS: &str = "/nacos/bridge";
 pub(crate) const OWN: &str = "/nacos/bridge/own";
+pub(crate) const COPIES: &str = "/nacos/bridge/copies";
 pub(crate) const BEGIN: &str = "/nacos/bridge/begin";
 pub(crate) const FINISH: &str = "/nacos/bridge/finish";
 pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
@@ -29,7 +30,13 @@ pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
 pub(crate) const UPGRADE_FIRST: &str =
     "cannot begin a bridge while older members can join: upgrade all members, and run `conclave upgrade finish`";
 
-/// The answer of each page but [`OWN`].
+pub(crate) const WAYS_OUT: &str = "If only the leader cannot reach the old servers, choose another with `conclave member lead`. If the \
+                                   old servers are lost, use --abandon";
+
+const WRONG_KEY: &str = "the old servers sign tokens with another key than that in nacos.previous_token_key_file, so moved clients \
+                         would be locked out. Write their token.secret.key into that file on all members, and restart the members";
+
+/// The answer of each page but [`OWN`] and [`COPIES`].
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Standing {
@@ -67,7 +74,7 @@ type Answer = Result<Json<Standing>, (StatusCode, String)>;
 
 /// Adds the pages of the bridge.
 pub(crate) fn add(pages: Pages, shared: &Arc<Shared>) -> Pages {
-    let private = Router::new().route(STATUS, get(show)).route(OWN, get(own));
+    let private = Router::new().route(STATUS, get(show)).route(OWN, get(own)).route(COPIES, get(copies));
     let changing = Router::new().route(BEGIN, post(begin)).route(FINISH, post(finish)).route(ABANDON, post(abandon));
     Pages {
         private: pages.private.merge(private.with_state(Arc::clone(shared))),
@@ -119,11 +126,23 @@ async fn own(State(shared): State<Arc<Shared>>) -> Result<Json<BTreeSet<String>>
     subjects.map(Json).map_err(|error| unavailable(&error))
 }
 
+/// The copies of the present bridge, with their [`bridge::digests`].
+async fn copies(State(shared): State<Arc<Shared>>) -> Result<Json<BTreeMap<String, String>>, (StatusCode, String)> {
+    let view = shared.member.barrier().await.map_err(|failure| unavailable(&failure))?;
+    let digests = move || bridge::digests(&view, |table, key| bridge::is_marked(&view, table, key));
+    tokio::task::spawn_blocking(digests).await.map(Json).map_err(|error| unavailable(&error))
+}
+
 async fn begin(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
     let ensemble_id = shared.member.members().await.map_err(|failure| unavailable(&failure))?.ensemble_id;
     let old = OldServers { ensemble_id, ..old };
-    let tried = async { connect(&old, QUICK_TIMEOUT)?.services("").await }.await;
-    tried.map_err(|failure| (StatusCode::BAD_GATEWAY, format!("cannot read the old servers: {failure}")))?;
+    let unreadable = |failure| (StatusCode::BAD_GATEWAY, format!("cannot read the old servers: {failure}"));
+    let source = connect(&old, QUICK_TIMEOUT).map_err(unreadable)?;
+    source.services("").await.map_err(unreadable)?;
+    if source.client().token().is_some_and(|token| crate::auth::has_wrong_previous_key(&shared, &token)) {
+        return Err((StatusCode::CONFLICT, WRONG_KEY.to_owned()));
+    }
+
     submit(&shared, Change::Begin(old)).await?;
     show(State(shared)).await
 }

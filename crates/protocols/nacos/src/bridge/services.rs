@@ -188,9 +188,12 @@ impl Wanted {
         let is_persistent = service.ephemeral.map(|ephemeral| !ephemeral).or(of_instances);
         let is_plain = service.protect_threshold == 0.0 && service.metadata.is_empty();
         let mut actions = convert::service(name, found, settings, findings)?;
+        let is_configured = registry::service(state, name).is_some_and(|present| present.configured);
+        if !is_configured {
+            actions = convert::without_default_settings(actions);
+        }
         // The old servers may have such a service only because of the copies of the members' instances.
-        let is_own = !is_marked(state, SERVICES, &name.key())
-            && registry::service(state, name).is_some_and(|present| present.configured);
+        let is_own = !is_marked(state, SERVICES, &name.key()) && is_configured;
         if is_own && is_plain && !actions.iter().any(|action| matches!(action, Action::Register(_))) {
             actions.clear();
         }
@@ -359,6 +362,24 @@ mod tests {
             registry::decide(state, 0, action).unwrap();
         }
         assert!(wanted.changes(state, &name()).is_empty());
+    }
+
+    #[test]
+    fn a_copied_persistent_service_has_protection_only_with_a_setting() {
+        for (threshold, is_configured) in [(0.0, false), (0.5, true)] {
+            let mut state = members_with(json!({}), false);
+            let service = json!({"ephemeral": false, "protectThreshold": threshold});
+            let instances =
+                json!([{"ip": "10.0.0.1", "port": 1, "weight": 1.0, "clusterName": "C", "ephemeral": false}]);
+            let found = (serde_json::from_value(service).unwrap(), serde_json::from_value(instances).unwrap());
+            let wanted = Wanted::of(&state, &name(), found, &Settings::default(), &mut Findings::default()).unwrap();
+            for action in wanted.changes(&state, &name()) {
+                registry::decide(&mut state, 0, action).unwrap();
+            }
+            let copy = registry::service(&state, &name()).unwrap();
+            assert_eq!((copy.persistent, copy.configured), (true, is_configured));
+            assert!(wanted.changes(&state, &name()).is_empty());
+        }
     }
 
     fn members_with(service: Value, has_mark: bool) -> State {

@@ -21,6 +21,10 @@ frontend::labels! {
             "最近 10 分钟内监听被拒绝的配置";
             advice: "The member's log names the cause. Correct the name, the permission or the limit.",
                 "原因见节点日志。请修正名称、权限或上限。";
+        LOCKS_UNSUPPORTED = "locks_unsupported": "locks of an unsupported type that were refused in the last 10 minutes",
+            "最近 10 分钟内因类型不受支持而被拒绝的锁";
+            advice: "Use the lock type NACOS_LOCK instead of reentrant locks. The member's log names the locks.",
+                "请使用 NACOS_LOCK 类型，而非可重入锁。锁的名称见节点日志。";
         TOKENS_REFUSED = "tokens_refused": "clients whose tokens of Nacos servers were refused in the last 10 minutes",
             "最近 10 分钟内所持 Nacos 服务端令牌被拒绝的客户端";
             advice: "Set nacos.previous_token_key_file, or restart these clients. The member's log names the cause.",

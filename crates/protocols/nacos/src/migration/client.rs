@@ -195,6 +195,17 @@ impl Client {
         self.send(call, token.as_deref()).await
     }
 
+    /// The token of the last login.
+    pub(crate) fn token(&self) -> Option<String> {
+        lock(&self.token).clone()
+    }
+
+    /// Whether the servers refuse the password by now. The token outlasts a new password, and stays in use.
+    pub(crate) async fn is_password_refused(&self) -> Result<bool, Failure> {
+        let Some((username, password)) = &self.login else { return Ok(false) };
+        Ok(self.log_in(username, password).await?.is_denied())
+    }
+
     async fn log_in(&self, username: &str, password: &str) -> Result<Answer, Failure> {
         let form = [("username", username), ("password", password)];
         let newer = self.send(Call::new(&Method::POST, "/v3/auth/user/login", &form), None).await?;

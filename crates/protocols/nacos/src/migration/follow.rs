@@ -1,6 +1,5 @@
 //! `conclave import follow nacos`: begins, shows and ends the bridge through the members' admin addresses. The members run it.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,13 +8,14 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::client::{Client, Failure};
+use super::present::{self, Consent};
 use super::rows::Rows;
 use super::source::{Api, Source};
 use super::{Options, READ_TIMEOUT, TOKENS, copy};
-use crate::bridge::pages::{ABANDON, BEGIN, FINISH, OWN, STATUS, Standing, UPGRADE_FIRST};
+use crate::bridge::pages::{ABANDON, BEGIN, FINISH, STATUS, Standing, UPGRADE_FIRST, WAYS_OUT};
 use crate::settings::Settings;
 use crate::tables::accounts::has_administrator;
-use crate::tables::bridge::{OldServers, own_subjects};
+use crate::tables::bridge::OldServers;
 
 /// The pause between two questions to the members.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -31,6 +31,8 @@ struct Arguments {
     source: Option<String>,
     #[command(flatten)]
     options: Options,
+    #[command(flatten)]
+    consent: Consent,
     /// Show the bridge, and all services that still register at the old servers
     #[arg(long)]
     status: bool,
@@ -51,7 +53,7 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     let options = &arguments.options;
     let standing = ask(members, STATUS, None).await?;
     if let Some(addresses) = &arguments.source {
-        return begin(members, addresses, options, &standing).await;
+        return begin(members, addresses, &arguments, &standing).await;
     }
     if standing.addresses.is_none() {
         let compared = printed(&standing.compared.lines);
@@ -70,8 +72,7 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     }
     // The members would keep the order, and end the bridge after this command has failed.
     if let Some(failure) = &standing.failure {
-        let advice = "If the old servers are lost, use --abandon";
-        return Err(CommandError::Remote(format!("cannot finish: the bridge is broken: {failure}. {advice}")));
+        return Err(CommandError::Remote(format!("cannot finish: the bridge is broken: {failure}. {WAYS_OUT}")));
     }
     let earlier = standing.compared;
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
@@ -103,7 +104,13 @@ async fn rehearse(old: &mut OldServers, standing: &Standing) -> Result<Rows, Fai
     copy(old, Some(if old.is_v3 { Api::V3 } else { Api::V1 }), rows, false).await
 }
 
-async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, standing: &Standing) -> CommandResult {
+async fn begin(
+    members: &dyn AdminClient,
+    addresses: &str,
+    arguments: &Arguments,
+    standing: &Standing,
+) -> CommandResult {
+    let options = &arguments.options;
     check_members(members).await?;
     if standing.awaits_upgrade {
         return Err(CommandError::Remote(UPGRADE_FIRST.to_owned()));
@@ -115,19 +122,29 @@ async fn begin(members: &dyn AdminClient, addresses: &str, options: &Options, st
     if !rows.demands_login && standing.authentication == Some(true) {
         rows.note("the members demand logins, and the old servers do not: give each application a user".to_owned());
     }
-    let own: BTreeSet<String> = fetch(members, OWN, None).await?;
-    for subject in own.intersection(&own_subjects(&rows.state)) {
-        rows.findings.notes.push(format!("{subject:?} of the members is replaced by that of the old servers"));
-    }
     let report = options.accept(&rows)?;
     if rows.demands_login && !standing.authentication.unwrap_or_else(|| has_administrator(&rows.state)) {
         let cause = "the old servers demand logins, and the members would not: set nacos.admin_password_file";
         return Err(CommandError::Remote(format!("{cause}\n{}", report.trim_end())));
     }
+
+    let effect =
+        present::effect(members, standing.addresses.as_deref(), addresses, &rows.state, arguments.consent).await?;
+    let report = report + &printed(&effect.lines);
     if options.dry_run {
         return Ok(report + "dry run: nothing was changed\n");
     }
     report.lines().for_each(|line| members.progress(line));
+    if !effect.lines.is_empty() && !arguments.consent.yes {
+        members.confirm()?;
+    }
+
+    if effect.begins_anew {
+        ask(members, ABANDON, Some(json!({}))).await?;
+        members.delete_data(crate::FRONT_END.name).await?;
+        // The members start their Nacos servers again.
+        wait(members, PATIENCE, |_| true).await?;
+    }
     ask(members, BEGIN, Some(json!(old))).await?;
     members.progress("The members copy the data. They go on if you stop this command.");
     let standing = wait(members, PATIENCE, |standing| standing.is_copied || standing.addresses.is_none()).await?;
@@ -191,7 +208,7 @@ async fn ask(members: &dyn AdminClient, path: &str, body: Option<serde_json::Val
 }
 
 /// Any member that serves Nacos can answer. A repeated order does no harm.
-async fn fetch<T: DeserializeOwned>(
+pub(super) async fn fetch<T: DeserializeOwned>(
     members: &dyn AdminClient,
     path: &str,
     body: Option<serde_json::Value>,

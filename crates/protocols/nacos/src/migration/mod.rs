@@ -5,6 +5,7 @@ pub(crate) mod answers;
 pub(crate) mod client;
 pub(crate) mod convert;
 pub(crate) mod follow;
+mod present;
 mod rows;
 pub(crate) mod source;
 #[cfg(test)]

@@ -112,7 +112,8 @@ impl Rows {
     /// Of an ephemeral service, only the settings of an operator are copied: its clients register again.
     pub(super) fn add_service(&mut self, name: &ServiceName, source: (answers::Service, Vec<answers::Instance>)) {
         let subject = convert::service_subject(name);
-        let actions = convert::service(name, source, &self.settings, &mut self.findings);
+        let actions =
+            convert::service(name, source, &self.settings, &mut self.findings).map(convert::without_default_settings);
         for action in self.findings.take(&subject, actions).unwrap_or_default() {
             self.findings.take(&subject, registry::decide(&mut self.state, self.time_milliseconds, action));
         }

@@ -60,6 +60,7 @@ pub(crate) struct Shared {
     pub(crate) auth: Auth,
     pub(crate) forwarder: crate::bridge::Forwarder,
     advice: PortAdvice,
+    pub(crate) unsupported_locks: refusals::Refusals,
     pub(crate) passes: http::blocking::Passes,
 }
 
@@ -133,6 +134,7 @@ pub(crate) fn start(
         naming: naming::Naming::default(),
         auth,
         forwarder: crate::bridge::Forwarder::default(),
+        unsupported_locks: refusals::Refusals::default(),
         advice,
         passes: http::blocking::Passes::default(),
     });

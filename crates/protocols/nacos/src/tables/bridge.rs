@@ -1,13 +1,13 @@
 //! The rows of the bridge to old servers. They lie among the counters, where older programs ignore them. Decides nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use state::{State, TableId};
 
 use super::accounts::{self, ACCOUNTS, role_key, user_key};
-use super::configs::ConfigKey;
+use super::configs::{ConfigKey, checksums, md5_of};
 use super::{CHECKSUMS, CONFIGS, COUNTERS, NAMESPACES, decode, namespaces};
 
 /// The key of the [`Bridge`], and the prefix of all its rows.
@@ -147,6 +147,18 @@ pub(crate) fn own_subjects(state: &State) -> BTreeSet<String> {
         .map(|id| (NAMESPACES, id.as_bytes().to_vec(), namespaces::subject(&id)));
     let own = configs.chain(created).chain(users).chain(roles).filter(|(table, key, _)| !is_marked(state, *table, key));
     own.map(|(.., subject)| subject).collect()
+}
+
+/// The configurations and users by their subjects, each with a checksum of its content or of its password's hash.
+pub(crate) fn digests(state: &State, is_wanted: impl Fn(TableId, &[u8]) -> bool) -> BTreeMap<String, String> {
+    let mut rows = state.prefix(CHECKSUMS, &[]);
+    let keys = std::iter::from_fn(|| rows.next().map(|(key, _)| ConfigKey::decode(key))).flatten();
+    let configs = keys.filter(|key| is_wanted(CONFIGS, &key.encode()));
+    let configs = configs.filter_map(|key| Some((key.subject(), checksums(state, &key).named("")?.md5.clone())));
+
+    let users = accounts::users(state).filter(|(name, _)| is_wanted(ACCOUNTS, &user_key(name)));
+    let users = users.map(|(name, user)| (format!("user/{name}"), md5_of(&user.secrets.password_hash)));
+    configs.chain(users).collect()
 }
 
 /// Whether the cluster refuses programs without the bridge. As the leader, those store publications that the next copy undoes.

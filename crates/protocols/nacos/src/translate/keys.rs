@@ -66,7 +66,7 @@ const KEYS: &[(&str, Translation)] = &[
     ("nacos.core.auth.plugin.nacos.token.secret.key nacos.core.auth.default.token.secret.key", Elsewhere),
     (
         "nacos.core.auth.server.identity.* nacos.core.auth.enable.userAgentAuthWhite nacos.security.ignore.urls",
-        Needless("no header or path bypasses authentication"),
+        Unsupported("no header or path bypasses authentication"),
     ),
     ("nacos.core.auth.caching.* nacos.core.auth.plugin.nacos.token.cache.*", Needless("members hold all accounts")),
     (
@@ -148,7 +148,7 @@ pub(super) fn translate(name: &str, setting: &SourceSetting, document: &mut Docu
         Some(Elsewhere | Restriction(_)) => return,
         Some(Only(value, _)) if setting.value.trim_end_matches('/') == value => return,
         Some(Only(_, consequence) | Unsupported(consequence)) => format!("not supported: {consequence}"),
-        Some(Needless(reason)) => format!("no effect: {reason}"),
+        Some(Needless(reason)) => return document.note_needless(&setting.name, reason),
         None => "ignored: unknown key".to_owned(),
     };
     document.remarks.push(format!("{}: {remark}", setting.named()));

@@ -31,6 +31,9 @@ struct Arguments {
     /// This server, as cluster.conf names it: HOST or HOST:PORT [default: nacos.inetutils.ip-address]
     #[arg(long)]
     host: Option<String>,
+    /// Whether all clients must log in, or none. It is needed if Nacos asks only operators to log in
+    #[arg(long, value_name = "WHO")]
+    logins: Option<security::Logins>,
 }
 
 impl Arguments {
@@ -58,7 +61,7 @@ fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<String, Strin
     }
     context_path(&settings, &mut document);
     content_limit(&settings, &mut document);
-    security::translate(&settings, crate::serve::now_milliseconds(), &mut document);
+    security::translate(&settings, arguments.logins, crate::serve::now_milliseconds(), &mut document);
     console::translate(&settings, &mut document);
     document.finish()
 }

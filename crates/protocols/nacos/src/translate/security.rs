@@ -11,9 +11,24 @@ const TLS: &str = "nacos.remote.server.rpc.tls";
 /// The time for a move, in which members accept the tokens of the old servers.
 const MOVE_DAYS: i64 = 30;
 
+/// Members ask operators and applications alike.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Logins {
+    All,
+    None,
+}
+
+const ONLY_OPERATORS: &str = "Nacos asks only operators to log in, but members ask all clients or none. Add `--logins all`, and give each \
+                              application a user first. Or add `--logins none`, which also opens the admin API to everybody";
+
 /// The members are listed already.
-pub(super) fn translate(settings: &SourceSettings, now_milliseconds: u64, document: &mut Document<'_>) {
-    let is_authenticated = authentication(settings, document);
+pub(super) fn translate(
+    settings: &SourceSettings,
+    logins: Option<Logins>,
+    now_milliseconds: u64,
+    document: &mut Document<'_>,
+) {
+    let is_authenticated = authentication(settings, logins, document);
     previous_key(settings, is_authenticated, now_milliseconds, document);
     let is_encrypted = encryption(settings, document);
     if (is_authenticated || is_encrypted) && document.members.len() > 1 {
@@ -24,15 +39,17 @@ pub(super) fn translate(settings: &SourceSettings, now_milliseconds: u64, docume
     }
 }
 
-fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> bool {
+fn authentication(settings: &SourceSettings, logins: Option<Logins>, document: &mut Document<'_>) -> bool {
     let [clients, admin, console] = ["enabled", "admin.enabled", "console.enabled"]
         .map(|name| flag(settings, &format!("nacos.core.auth.{name}"), document) == Some(true));
-    if !(clients || admin || console) {
-        document
-            .remarks
-            .push("clients need no login, as before. To change that, set nacos.admin_password_file".to_owned());
+    if logins.is_none() && !clients && (admin || console) {
+        document.problems.push(ONLY_OPERATORS.to_owned());
+    }
+    if !logins.map_or(clients, |logins| logins == Logins::All) {
+        document.remarks.push("clients need no login. To change that, set nacos.admin_password_file".to_owned());
         return false;
     }
+
     if let Some(kind) = find(settings, "nacos.core.auth.system.type")
         && !kind.value.eq_ignore_ascii_case("nacos")
     {
@@ -44,13 +61,6 @@ fn authentication(settings: &SourceSettings, document: &mut Document<'_>) -> boo
         "nacos.admin_password_file: write the password of the user nacos into this file. The import copies the users"
             .to_owned(),
     );
-    if !clients {
-        document.remarks.push(
-            "Nacos asked only operators to log in, but members ask all clients. For clients without a password, set \
-             nacos.authentication = false: it also opens the admin API"
-                .to_owned(),
-        );
-    }
     true
 }
 

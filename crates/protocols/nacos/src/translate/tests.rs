@@ -65,6 +65,19 @@ fn authentication_and_tls_stay_on_and_no_secret_is_repeated() {
 }
 
 #[test]
+fn logins_of_operators_alone_need_a_choice_and_needless_settings_share_a_remark() {
+    let properties =
+        "nacos.core.auth.enabled=false\nnacos.core.auth.admin.enabled=true\ndb.num=1\nserver.tomcat.basedir=x\n";
+    let refusal = attempt(properties, None, &[]).err().unwrap();
+    assert!(refusal.contains("--logins all") && refusal.contains("--logins none"), "{refusal}");
+
+    let [all, none] = ["--logins=all", "--logins=none"].map(|choice| attempt(properties, None, &[choice]).unwrap());
+    assert!(all.get("nacos.admin_password_file").is_some() && none.get("nacos.admin_password_file").is_none());
+    let needless: Vec<&str> = all.text.lines().filter(|line| line.contains("no effect")).collect();
+    assert!(matches!(needless[..], [line] if line.contains("db.num") && line.contains("tomcat")), "{needless:?}");
+}
+
+#[test]
 fn the_placeholders_of_a_container_get_their_values_from_options() {
     let properties = "server.port=${PORT:8848}\nnacos.core.auth.enabled=${AUTH:false}\nnacos.config.retention.days=${DAYS}0\n\
                       db.password=${PASSWORD:hidden}\n";

@@ -237,3 +237,16 @@ async fn a_lock_outlives_the_leader_and_its_next_holder_has_a_greater_fencing_to
     client.ok("LockOperationRequest", json!({"lockInstance": instance, "lockOperationEnum": "RELEASE"})).await;
     assert!(lock(&client, "ACQUIRE", -1).await["fencingToken"].as_u64().unwrap() > earlier);
 }
+
+#[tokio::test]
+async fn a_reentrant_lock_and_a_renewal_are_refused_and_reported() {
+    let member = Member::alone(&[]).await;
+    let client = Client::connect(&member, "lock").await;
+    for (key, kind, operation) in [("a", "REENTRANT", "ACQUIRE"), ("b", "NACOS_LOCK", "RENEW")] {
+        let request = json!({"lockInstance": {"key": key, "lockType": kind}, "lockOperationEnum": operation});
+        let reply = client.call("LockOperationRequest", request).await;
+        assert!(format!("{reply:?}").contains("are not supported"), "{reply:?}");
+    }
+    let problems = member.view.summary().problems;
+    assert!(problems.iter().any(|problem| problem.kind == "locks_unsupported" && problem.count == 2));
+}

@@ -17,7 +17,7 @@ impl LoadRules for RedisLoadRules {
         tables::key_count(state) > 0
     }
 
-    fn formats_of(&self, table: TableId, key: &[u8]) -> Formats {
+    fn formats_of(&self, table: TableId, key: &[u8], _: &[u8]) -> Formats {
         if table == ELEMENTS && key >= FIRST_ELEMENT { Spread::FORMATS } else { Formats::First }
     }
 

@@ -148,7 +148,7 @@ fn single(translation: Translation, setting: &SourceSetting, document: &mut Docu
     let named = setting.named();
     match translation {
         Elsewhere(_) => {}
-        Needless(why) => document.remarks.push(format!("{named}: no effect: {why}")),
+        Needless(why) => document.note_needless(&setting.name, why),
         Unsupported(seen) => document.remarks.push(format!("{named}: not supported: {seen}")),
         Restriction(why) => {
             document.refuse(setting, &format!("{why}. To continue without this restriction, remove the setting"));

@@ -115,7 +115,7 @@ fn every_setting_without_a_counterpart_is_named_without_its_value() {
     let names: Vec<&str> = without.flat_map(|(names, _)| names.split(' ')).chain(["unheardOf"]).collect();
     let file: String = names.iter().map(|name| format!("{name}=hush\n")).collect();
     let text = attempt(&[&file], &[]).unwrap().text;
-    assert!(names.iter().all(|name| text.contains(&format!(" {name}: "))) && !text.contains("hush"), "{text}");
+    assert!(names.iter().all(|name| text.contains(&format!(" {name}"))) && !text.contains("hush"), "{text}");
 }
 
 #[test]

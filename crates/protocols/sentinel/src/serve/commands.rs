@@ -7,6 +7,7 @@ use super::reads::Snapshot;
 use super::{Shared, members, submit};
 use crate::command::{Kind, Monitor, Set};
 use crate::controller::Address;
+use crate::tables::{self, SetOptions};
 
 const COMMANDS: [CommandInfo; 4] = [
     CommandInfo { name: "info", arity: -1 },
@@ -30,7 +31,7 @@ const SUBCOMMANDS: [(&str, &str, &str); 18] = [
     ),
     ("master", " <name>", "Returns the state of a set."),
     ("masters", "", "Returns the state of all sets."),
-    ("monitor", " <name> <host> <port> <quorum>", "Adds a set, on all members."),
+    ("monitor", " <name> <host> <port> <quorum> [<option> <value> ...]", "Adds a set, on all members."),
     ("myid", "", "Returns the ID of this member."),
     ("pending-scripts", "", "Returns an empty list: the members run no scripts."),
     ("remove", " <name>", "Removes a set, on all members. Its servers stay as they are."),
@@ -94,10 +95,12 @@ impl Shared {
             ("myid", []) => {
                 Value::bulk(members::run_id(self.member.view().members.ensemble_id, self.member.status().id))
             }
-            ("monitor", [name, host, port, quorum]) => match self.monitor(host, port, quorum) {
-                Ok(monitor) => self.change(client, name, Kind::Monitor(monitor)).await,
-                Err(error) => Value::error(error),
-            },
+            ("monitor", [name, host, port, quorum, options @ ..]) if options.len() != 1 => {
+                match self.monitor(host, port, quorum) {
+                    Ok(monitor) => self.add_set(client, name, monitor, options).await,
+                    Err(error) => Value::error(error),
+                }
+            }
             ("set", [name, words @ ..]) if words.len() >= 2 => {
                 self.change(client, name, Kind::Set(Set { words: words.to_vec() })).await
             }
@@ -131,6 +134,20 @@ impl Shared {
             quorum: u64::try_from(quorum).unwrap_or(0),
             down_after_milliseconds: self.settings.down_after_milliseconds(),
         })
+    }
+
+    /// The options apply only to a set that has none yet. So a repeated command ends what it began, and undoes no later change.
+    async fn add_set(&self, client: &Client, name: &[u8], monitor: Monitor, options: &[Bytes]) -> Value {
+        let untouched = SetOptions::new(monitor.quorum, monitor.down_after_milliseconds);
+        let reply = self.change(client, name, Kind::Monitor(monitor)).await;
+        if options.is_empty() || reply.is_error() {
+            return reply;
+        }
+
+        if tables::replica_set(&client.member.view(), name).is_some_and(|set| set.options != untouched) {
+            return Value::Simple(format!("OK: the set {} exists, and keeps its options", printable(name)));
+        }
+        self.change(client, name, Kind::Set(Set { words: options.to_vec() })).await
     }
 
     async fn change(&self, client: &Client, name: &[u8], kind: Kind) -> Value {

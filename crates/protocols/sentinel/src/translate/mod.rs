@@ -39,23 +39,21 @@ const SINGLE: [&str; 15] = [
 /// Directives that are read from their lines.
 const READ_ELSEWHERE: [&str; 4] = ["bind", "dir", "sentinel known-sentinel", "user"];
 
-/// Directives without a counterpart, by their remark.
-const REMARKS: [(&str, &[&str]); 9] = [
-    ("no effect: a member runs in the foreground", &["daemonize", "pidfile", "supervised"]),
+/// Directives that have no effect, by the reason.
+const NEEDLESS: [(&str, &[&str]); 6] = [
+    ("a member runs in the foreground", &["daemonize", "pidfile", "supervised"]),
+    ("a member logs to standard error", &["logfile", "loglevel", "syslog-enabled", "syslog-facility", "syslog-ident"]),
+    ("the members elect their leader by Raft", &["sentinel current-epoch", "sentinel leader-epoch", "sentinel myid"]),
     (
-        "no effect: a member logs to standard error",
-        &["logfile", "loglevel", "syslog-enabled", "syslog-facility", "syslog-ident"],
-    ),
-    (
-        "no effect: the members elect their leader by Raft",
-        &["sentinel current-epoch", "sentinel leader-epoch", "sentinel myid"],
-    ),
-    (
-        "no effect: the servers and the running Sentinels tell it",
+        "the servers and the running Sentinels tell it",
         &["sentinel config-epoch", "sentinel known-replica", "sentinel known-slave"],
     ),
-    ("no effect: members always accept host names", &["sentinel announce-hostnames", "sentinel resolve-hostnames"]),
-    ("no effect: members always notice a restart", &["sentinel master-reboot-down-after-period"]),
+    ("members always accept host names", &["sentinel announce-hostnames", "sentinel resolve-hostnames"]),
+    ("members always notice a restart", &["sentinel master-reboot-down-after-period"]),
+];
+
+/// Other directives without a counterpart, by their remark.
+const REMARKS: [(&str, &[&str]); 3] = [
     ("not supported: set peers.tls_* to protect members.peer", &["sentinel sentinel-pass", "sentinel sentinel-user"]),
     ("not supported: members listen only on TCP", &["unixsocket", "unixsocketperm"]),
     (
@@ -119,9 +117,15 @@ fn name_the_others(lines: &[Line], document: &mut Document<'_>) {
             let problem = "members cannot rename SENTINEL. Remove the line, and protect the port with a password";
             document.problems.push(format!("{}: {problem}", line.named()));
         } else if seen.insert(&line.name) {
-            let remark = REMARKS.iter().find(|(_, names)| names.contains(&line.name.as_str()));
-            let remark = remark.map_or("ignored: members have no such setting", |(remark, _)| remark);
-            document.remarks.push(format!("{}: {remark}", line.named()));
+            let find = |table: &[(&'static str, &[&str])]| {
+                table.iter().find(|(_, names)| names.contains(&line.name.as_str())).map(|(text, _)| *text)
+            };
+            if let Some(reason) = find(&NEEDLESS) {
+                document.note_needless(&line.name, reason);
+            } else {
+                let remark = find(&REMARKS).unwrap_or("ignored: members have no such setting");
+                document.remarks.push(format!("{}: {remark}", line.named()));
+            }
         }
     }
 }

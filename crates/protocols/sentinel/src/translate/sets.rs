@@ -89,7 +89,7 @@ fn plain_number(word: &[u8]) -> Bytes {
     number::<i32>(word).unwrap_or_default().to_string().into()
 }
 
-/// One `SENTINEL MONITOR` and one `SENTINEL SET` for each set, as `redis-cli` reads them from its input.
+/// One `SENTINEL MONITOR` with options for each set, as `redis-cli` reads them from its input.
 pub(super) fn commands(sets: &BTreeMap<String, Set>) -> Result<String, String> {
     if sets.is_empty() {
         return Err("the file has no `sentinel monitor` line, so there is no set to add".to_owned());
@@ -101,8 +101,7 @@ pub(super) fn commands(sets: &BTreeMap<String, Set>) -> Result<String, String> {
         let master: Vec<String> = master.iter().map(|word| quoted(word)).collect();
         let options: Vec<String> = options.chain(renamed).map(quoted).collect();
         let name = quoted(name.as_bytes());
-        let _ =
-            writeln!(text, "SENTINEL MONITOR {name} {}\nSENTINEL SET {name} {}", master.join(" "), options.join(" "));
+        let _ = writeln!(text, "SENTINEL MONITOR {name} {} {}", master.join(" "), options.join(" "));
     }
     Ok(text)
 }

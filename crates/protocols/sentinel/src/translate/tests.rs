@@ -57,7 +57,7 @@ fn a_rewritten_file_gives_its_members_and_no_secret() {
     assert_eq!(stated(&lines, &[], keys), ["m2", "[::]:26380", "sentinel.password", "4064"]);
     let text = translated.text;
     assert!(!text.contains("hidden") && text.contains("--sets") && text.contains("masterauth: ignored"), "{text}");
-    assert_eq!(text.matches("known-replica: no effect").count(), 1, "{text}");
+    assert_eq!(["known-replica", "no effect"].map(|words| text.matches(words).count()), [1, 1], "{text}");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn a_file_is_read_however_it_was_typed() {
         "sentinel monitor m 10.0.1.1 6379 2\nsentinel down-after-milliseconds m 5000\nsentinel auth-pass m #a\n";
     let typed = "\u{feff}  SENTINEL  Auth_Pass m '#a' # Ada's\r\n\r\n\t# a \"comment\r\n\
                  Sentinel\tMONITOR \u{201c}m\u{201d} \"10.0.1.1\" 06379\u{a0}2 # first\rsentinel down-after-milliseconds m +5000";
-    let expected = "SENTINEL MONITOR m 10.0.1.1 6379 2\nSENTINEL SET m auth-pass #a down-after-milliseconds 5000\n";
+    let expected = "SENTINEL MONITOR m 10.0.1.1 6379 2 auth-pass #a down-after-milliseconds 5000\n";
     for text in [clean, typed] {
         assert_eq!(output(&[text], &["--sets"]).unwrap(), expected);
     }
@@ -121,10 +121,10 @@ fn commands_keep_each_byte_of_a_password_and_the_default_of_sentinel() {
     let lines =
         format!("{MONITOR}sentinel auth-pass m \"a \\\"\\\\\\n\u{a0}'\"\nsentinel rename-command m CONFIG c1\n");
     let commands = output(&[&lines], &["--sets"]).unwrap();
-    let words = resp::inline_words(commands.lines().nth(1).unwrap().as_bytes()).unwrap();
+    let words = resp::inline_words(commands.trim_end().as_bytes()).unwrap();
     let expected =
         ["auth-pass", "a \"\\\n\u{a0}'", "down-after-milliseconds", "30000", "rename-command", "CONFIG", "c1"];
-    assert_eq!(words[3..], expected);
+    assert_eq!(words[6..], expected);
 }
 
 #[test]

@@ -143,12 +143,19 @@ async fn the_sets_of_a_file_reach_the_cluster_and_a_repetition_does_no_harm() {
     );
     let member = Member::alone(&[]).await;
     let mut client = member.client().await;
-    for line in commands.lines().chain(commands.lines()) {
+    // The first command was cut off before its options.
+    client.ok("SENTINEL MONITOR a 127.0.0.1 0 2").await;
+    for line in commands.lines() {
         client.ok(line).await;
     }
+    client.ok("SENTINEL SET b parallel-syncs 5").await;
+    for line in commands.lines() {
+        assert!(format!("{:?}", client.call(line).await).contains("keeps its options"));
+    }
+
     let names = "name ip quorum down-after-milliseconds failover-timeout parallel-syncs";
     let sets = columns(&client.call("SENTINEL MASTERS").await, names);
-    assert_eq!(sets, ["a 127.0.0.1 2 30000 180000 1", "b 127.0.0.2 3 1500 9000 4"]);
+    assert_eq!(sets, ["a 127.0.0.1 2 30000 180000 1", "b 127.0.0.2 3 1500 9000 5"]);
     let fields = member.view.browser().unwrap().read(&operator(), "sets", b"a").unwrap().fields;
     assert_eq!([fields.get("auth_user"), fields.get("has_password")], [Some(&"app".into()), Some(&true.into())]);
     member.stop().await;

@@ -219,6 +219,7 @@ fn gaps(answers: &Answers, listed: usize, survey: &mut Survey) {
         }
     }
     let servers = answers.lines("conf").filter(|line| line.starts_with("server.")).count();
+    survey.servers = survey.servers.max(servers);
     if servers > listed {
         survey.unchecked.push(format!("other servers: the ensemble of {address} has {servers}. List all in --servers"));
     }

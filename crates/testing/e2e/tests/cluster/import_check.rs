@@ -28,7 +28,9 @@ fn report(folder: &Path, protocol: &str, servers: &str, keys: &str) -> String {
         fs::write(folder.join("users"), "bob:secret\n").unwrap();
         fs::write(&file, format!("{head}{lines}sasl_users = 'users'\n")).unwrap();
     }
-    well(&command);
+    let unchecked = conclave(&command);
+    assert!(!unchecked.success && unchecked.errors.contains("problems 0, but not checked"), "{unchecked:?}");
+    well(&[&command[..], &["--accept-unchecked"]].concat());
     first.output
 }
 

@@ -52,6 +52,7 @@ mod quotas;
 mod recipes;
 mod recovery;
 mod redis;
+mod rehearsals;
 mod repair;
 mod restarts;
 mod rocketmq;

@@ -75,7 +75,6 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
     }
     old.ask("POST", &format!("{INSTANCE}web&port=1"));
     old.ask("POST", &format!("{INSTANCE}store&port=5&ephemeral=false"));
-    new.ask("POST", &format!("{CONFIG}own&content=mine"));
     let file = target.data().join("password");
     std::fs::write(&file, PASSWORD).unwrap();
     let begin = [link.address.as_str(), "--username", "nacos", "--password-file", text(&file)];
@@ -96,7 +95,7 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
     assert_eq!([old.ports("web"), new.ports("web")], [[1, 2], [1, 2]]);
     new.ask("POST", &format!("{CONFIG}a&content=third"));
     assert_eq!([&old, &new].map(|side| side.ask("GET", &format!("{CONFIG}a"))), ["third", "third"]);
-    let stale = new.call("POST", &format!("{CONFIG}own&content=other&casMd5={}", "0".repeat(32)));
+    let stale = new.call("POST", &format!("{CONFIG}a&content=other&casMd5={}", "0".repeat(32)));
     assert!(stale.unwrap_err().to_string().contains("Cas publish fail"));
     assert!(refused(&follow(&member, &["--finish"])).contains("applications still register at the old servers"));
 
@@ -118,7 +117,7 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
     well(&follow(&member, &["--finish"]));
     new.ask("POST", &format!("{CONFIG}a&content=fifth"));
     assert_eq!([&old, &new].map(|side| side.ask("GET", &format!("{CONFIG}a"))), ["fourth", "fifth"]);
-    assert_eq!((new.ask("GET", &format!("{CONFIG}own")).as_str(), new.ports("store")), ("mine", vec![5]));
+    assert_eq!(new.ports("store"), [5]);
     wait_until("the audit line", || target.members().iter().any(|one| one.log().contains("EndBridge")));
     assert!(!target.members().iter().map(Member::log).chain([shown]).any(|text| text.contains(PASSWORD)));
 }
@@ -127,7 +126,8 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
 fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
     let source = Ensemble::start(1).unwrap();
     let target = Ensemble::start(1).unwrap();
-    let address = source.members()[0].nacos.as_str();
+    let link = Relay::start(source.members()[0].nacos.clone()).unwrap();
+    let address = link.address.as_str();
     let member = &target.members()[0];
     let [old, new] = [address, &member.nacos].map(|address| Side(Client::new(address), String::new()));
     old.ask("POST", &format!("{INSTANCE}web&port=1"));
@@ -142,7 +142,8 @@ fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
     let empty = Ensemble::start(1).unwrap();
     let lost = Side(Client::new(&empty.members()[0].nacos), String::new());
     lost.ask("POST", &format!("{INSTANCE}web&port=1"));
-    let report = well(&follow(member, &[&empty.members()[0].nacos, "--namespace", "dev"]));
+    link.switch_to(&empty.members()[0].nacos);
+    let report = well(&follow(member, &[address, "--namespace", "dev"]));
     assert!(report.contains("the old servers lack 3 of 3"), "{report}");
     well(&follow(member, &["--abandon"]));
     new.wait_for_ports("web", &[]);
@@ -306,7 +307,7 @@ fn a_hung_write_does_not_hold_back_the_new_instance_of_another_service() {
 }
 
 #[test]
-fn a_dry_run_names_the_users_and_configurations_of_the_members_that_the_bridge_replaces() {
+fn a_new_bridge_names_the_users_and_configurations_of_the_members_and_deletes_them_only_on_demand() {
     let target = Ensemble::start_with(1, LOGINS).unwrap();
     let address = stand_in(Arc::new(Mutex::new(Stage::Changed)));
     let member = &target.members()[0];
@@ -318,15 +319,19 @@ fn a_dry_run_names_the_users_and_configurations_of_the_members_that_the_bridge_r
     }
     std::fs::write(&file, PASSWORD).unwrap();
     let begin = [address.as_str(), "--username", "boss", "--password-file", text(&file)];
-    let replaced = || -> Vec<String> {
-        let report = well(&follow(member, &[&begin[..], &["--dry-run"]].concat()));
-        let lines = report.lines().filter(|line| line.contains("is replaced"));
-        lines.map(|line| line.split('"').nth(1).unwrap().to_owned()).collect()
+    let with = |flags: &[&'static str]| follow(member, &[&begin[..], flags].concat());
+    let named = |report: String, label: &str| -> Vec<String> {
+        report.lines().filter_map(|line| Some(line.strip_prefix(label)?.trim_matches('"').to_owned())).collect()
     };
-    assert_eq!(replaced(), ["config/dev/G/a", "user/app"]);
+
+    let all = ["config/dev/G/a", "config/dev/G/own", "user/app", "user/own"];
+    assert_eq!(named(refused(&with(&[])), "at the members: "), all);
+    assert_eq!(named(well(&with(&["--replace", "--dry-run"])), "delete: "), all);
     assert_eq!(new.ask("GET", &format!("{CONFIG}a")), "mine");
-    well(&follow(member, &begin));
-    assert_eq!((replaced().len(), new.ask("GET", &format!("{CONFIG}a")).as_str()), (0, "one"));
+
+    well(&with(&["--replace", "--yes"]));
+    assert_eq!(new.ask("GET", &format!("{CONFIG}a")), "one");
+    assert!(new.0.call("POST", &format!("/v1/auth/users/login?username=own&password={PASSWORD}")).is_err());
 }
 
 #[test]

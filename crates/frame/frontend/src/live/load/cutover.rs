@@ -165,6 +165,7 @@ impl<'s, 't> Cutover<'s, 't> {
             let staged = self.transaction.state().get(IMPORTS, &staged_key);
             let staged = staged.map(|staged| Row::from_encoded(staged.value()).expect(STAGED));
             let merged = self.target.rules.merge(table.id, &key, old.value(), staged.as_ref().map(Row::value));
+            let merged = merged.filter(|_| !self.load.is_reset);
             self.spend(2 * key.len() + merged.as_ref().map_or(0, Vec::len))?;
             if let Some(mut lease) = self.staged_lease(old.lease()).filter(|lease| lease.unmatched_rows < u64::MAX) {
                 let is_same = staged.as_ref() == Some(&old);

@@ -2,7 +2,7 @@
 
 use axum::body::Bytes;
 use node::{Context, ProtocolId};
-use state::{LeaseId, Transaction};
+use state::{Formats, LeaseId, Transaction};
 
 use super::cutover::Cutover;
 use super::record::{Load, Phase, StagedLease, row_key, staged_count};
@@ -17,6 +17,9 @@ pub(super) const HOLDS_DATA: &str = "the protocol holds data: add --replace to r
 
 pub(super) const GIVEN_UP: &str = "the load was given up, because another load of this protocol began or this one stood still for \
                                    a minute. It changed nothing";
+
+const RESET_NEEDS_UPGRADE: &str =
+    "--replace requires peer protocol 11: upgrade all members, and run `conclave upgrade finish`. Nothing was changed";
 
 /// Carries out a request, and returns the answer. After an error the caller rolls the transaction back.
 pub(in crate::live) fn decide(
@@ -70,9 +73,32 @@ pub(in crate::live) fn decide(
             load.phase = Phase::Holding;
             load.staged_bytes = 0;
         }
+        Request::Reset { run } if run != load.run && !load.phase.has_steps() => {
+            if transaction.state().formats() < Formats::Seventh {
+                return Err(RESET_NEEDS_UPGRADE.to_owned());
+            }
+            if load.phase == Phase::Staging {
+                load.phase = Phase::Discarding;
+            } else {
+                reset(context, transaction, protocol, target)?;
+                let generation = load.generation;
+                load = Load {
+                    phase: Phase::Holding,
+                    may_replace: true,
+                    is_reset: true,
+                    run,
+                    generation,
+                    ..Load::default()
+                };
+            }
+        }
         Request::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
         Request::Step { bytes } => Cutover::new(transaction, protocol, target, &mut load, bytes).step(context.random),
-        Request::Status | Request::Begin { .. } | Request::Commit { .. } | Request::Discard { .. } => {}
+        Request::Status
+        | Request::Begin { .. }
+        | Request::Commit { .. }
+        | Request::Discard { .. }
+        | Request::Reset { .. } => {}
     }
     if load != before {
         load.put(transaction, protocol);
@@ -100,6 +126,30 @@ fn record_load(context: &Context, transaction: &mut Transaction<'_>, target: &Im
         is_routine: false,
     };
     DecisionLog::of(table.id).record(context, transaction, decision);
+}
+
+/// Ends the protocol's old history, and forgets its import. So ports that wait for an import close again.
+fn reset(
+    context: &Context,
+    transaction: &mut Transaction<'_>,
+    protocol: ProtocolId,
+    target: &Importable,
+) -> Result<(), String> {
+    let rows = target.data_usage(transaction.state(), protocol).rows;
+    target.compact(transaction)?;
+    transaction.delete(IMPORTS, &[protocol.0]);
+
+    let decision = Decision {
+        subject: ALL_DATA,
+        action: "were deleted for a new import",
+        cause: "`conclave import follow` was run with --replace",
+        evidence: &format!("{rows} rows"),
+        is_routine: false,
+    };
+    if let Some(table) = target.tables.first() {
+        DecisionLog::of(table.id).record(context, transaction, decision);
+    }
+    Ok(())
 }
 
 fn check_replace(
@@ -132,7 +182,8 @@ fn stage(
     let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
     let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
     super::cutover::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
-    if target.rules.formats_of(table, key) > transaction.state().formats() || !transaction.state().may_write(table) {
+    let formats = target.rules.formats_of(table, key, row.value());
+    if formats > transaction.state().formats() || !transaction.state().may_write(table) {
         let why = "the backup has rows that older members cannot read";
         return Err(format!("{why}: upgrade all members, and run `conclave upgrade finish`. Nothing was changed"));
     }

@@ -12,6 +12,8 @@
 //! The rows are first *staged* in the table of imports, while the protocol serves its old data. One request then *commits* the load and
 //! closes the protocol. All that is left to do stands in rows, so any leader finishes the load without the command.
 //!
+//! A *reset* is a load of nothing that also forgets the live import, so that a move can begin again.
+//!
 //! Invariant: **no client sees or changes the tables of a closed protocol.** The leader refuses its requests, and front ends get a
 //! handle that ends with their [`generation`]. It knows no protocol: [`LoadRules`] hold what differs between them.
 
@@ -34,7 +36,7 @@ pub use record::generation;
 pub(super) use request::audited;
 pub use request::begun_by;
 pub(super) use request::{is_essential, is_load};
-pub use send::{Loaded, Progress, Source, check_row_sizes, load, staged_bytes};
+pub use send::{Loaded, Progress, Source, check_row_sizes, load, load_nothing, reset, staged_bytes};
 
 use super::{Stage, import_status};
 use crate::view::browser::restore::{SavedPage, SavedQuery};
@@ -61,7 +63,7 @@ pub trait LoadRules: Send + Sync {
     fn adapt(&self, _backup: &mut State) {}
 
     /// The formats from which on all members can read a row. An ensemble that writes older ones refuses the load.
-    fn formats_of(&self, _table: TableId, _key: &[u8]) -> Formats {
+    fn formats_of(&self, _table: TableId, _key: &[u8], _value: &[u8]) -> Formats {
         Formats::First
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | key, behind the protocol's number | value |
 //! |---|---|
-//! | 2 | [`Load`]: phase (1), whether it may replace data (1), then its numbers (8 each) |
+//! | 2 | [`Load`]: phase (1), 0, or 1 if it may replace data, or 2 for a reset (1), then its numbers (8 each) |
 //! | 3, lease ID of the backup | [`StagedLease`]: its three numbers (8 each) |
 //! | 4, table, key | the row, as snapshots hold it |
 
@@ -17,6 +17,9 @@ use crate::live::{IMPORTS, lease_order};
 const LOAD: u8 = 2;
 pub(super) const LEASES: u8 = 3;
 pub(super) const ROWS: u8 = 4;
+
+/// The kind of a load that is a reset.
+const RESET: u8 = 2;
 
 /// How far a load is. The phases from `Holding` on follow each other, and the protocol is closed in them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +73,8 @@ impl Phase {
 pub(super) struct Load {
     pub(super) phase: Phase,
     pub(super) may_replace: bool,
+    /// It loads nothing and keeps nothing, so that a new live import can begin.
+    pub(super) is_reset: bool,
     /// The random number of the command that began it.
     pub(super) run: u64,
     /// The run of the last load that was finished, or 0.
@@ -101,15 +106,19 @@ impl Load {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let Load { phase, may_replace, run, generation, requests, staged_bytes, revision, cursor, renumbered } = *self;
+        let Load { phase, run, generation, requests, staged_bytes, revision, cursor, renumbered, .. } = *self;
+        let kind = if self.is_reset { RESET } else { u8::from(self.may_replace) };
         let numbers = [run, generation, requests, staged_bytes, revision, cursor.0.cast_unsigned(), renumbered];
-        [&[phase as u8, u8::from(may_replace)], numbers.map(u64::to_le_bytes).as_flattened()].concat()
+        [&[phase as u8, kind], numbers.map(u64::to_le_bytes).as_flattened()].concat()
     }
 
     pub(super) fn read(input: &mut Input<'_>) -> Option<Load> {
+        let phase = *PHASES.get(usize::from(input.byte()?))?;
+        let kind = input.byte()?;
         Some(Load {
-            phase: *PHASES.get(usize::from(input.byte()?))?,
-            may_replace: input.flag()?,
+            phase,
+            may_replace: kind != 0,
+            is_reset: kind == RESET,
             run: input.number()?,
             generation: input.number()?,
             requests: input.number()?,

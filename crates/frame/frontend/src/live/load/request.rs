@@ -10,6 +10,7 @@
 //!            4 commit   run (8), number of items (8)
 //!            5 discard  run (8)
 //!            6 step     bytes that it may write (8)
+//!            7 reset    run (8)
 //! answer   a refusal, or 5, the load, rows that are left to handle (8)
 //! ```
 
@@ -30,6 +31,7 @@ const STAGE: u8 = 3;
 const COMMIT: u8 = 4;
 const DISCARD: u8 = 5;
 const STEP: u8 = 6;
+const RESET: u8 = 7;
 
 const LEASE: u8 = 1;
 const ROW: u8 = 2;
@@ -43,6 +45,7 @@ pub(super) enum Request<'a> {
     Commit { run: u64, items: u64 },
     Discard { run: u64 },
     Step { bytes: u64 },
+    Reset { run: u64 },
 }
 
 /// A part of the backup.
@@ -65,7 +68,7 @@ pub(in crate::live) fn is_load(request: &[u8]) -> bool {
 
 /// Whether a request must pass a full quota: a load that was committed or given up must end. Staging has paid for its rows.
 pub(in crate::live) fn is_essential(request: &[u8]) -> bool {
-    matches!(request, [FORMAT, _, TASK, COMMIT | DISCARD | STEP, ..])
+    matches!(request, [FORMAT, _, TASK, COMMIT | DISCARD | STEP | RESET, ..])
 }
 
 /// The protocol whose load this request begins, if it begins one.
@@ -79,6 +82,7 @@ pub(in crate::live) fn audited(request: &[u8]) -> Option<(ProtocolId, &'static s
     match Request::read(request)? {
         (protocol, Request::Begin { .. }) => Some((protocol, "begin load")),
         (protocol, Request::Commit { .. }) => Some((protocol, "commit load")),
+        (protocol, Request::Reset { .. }) => Some((protocol, "delete for a new import")),
         (protocol, Request::Discard { .. }) => Some((protocol, "discard load")),
         _ => None,
     }
@@ -95,6 +99,7 @@ impl<'a> Request<'a> {
             Request::Stage { run, number, items } => with(STAGE, &[&run.to_le_bytes(), &number.to_le_bytes(), items]),
             Request::Commit { run, items } => with(COMMIT, &[&run.to_le_bytes(), &items.to_le_bytes()]),
             Request::Discard { run } => with(DISCARD, &[&run.to_le_bytes()]),
+            Request::Reset { run } => with(RESET, &[&run.to_le_bytes()]),
             Request::Step { bytes } => with(STEP, &[&bytes.to_le_bytes()]),
         })
     }
@@ -110,6 +115,7 @@ impl<'a> Request<'a> {
             }
             COMMIT => Request::Commit { run: input.number()?, items: input.number()? },
             DISCARD => Request::Discard { run: input.number()? },
+            RESET => Request::Reset { run: input.number()? },
             STEP => Request::Step { bytes: input.number()? },
             _ => return None,
         };

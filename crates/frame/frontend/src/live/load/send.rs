@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::ProtocolId;
+use node::{Protocol, ProtocolId};
 use state::{LeaseId, Row, RowNumbers, State, TableSpec};
 use tokio::time::sleep;
 
@@ -23,6 +23,8 @@ const BATCH_BYTES: usize = 512 << 10;
 
 /// Oversized rows that the error names.
 const NAMED_MAX: usize = 20;
+
+const CAME_BETWEEN: &str = "another load of this protocol came between: run one at a time";
 
 /// What is loaded.
 #[derive(Clone, Copy)]
@@ -154,6 +156,40 @@ pub async fn load(
     }
 }
 
+/// Loads an empty backup. Unlike a [`reset`], it keeps what the protocol's rules keep, and its clients are served afterwards.
+///
+/// # Errors
+/// Those of [`load`].
+pub async fn load_nothing(target: &dyn Target, protocol: &dyn Protocol, request_bytes: usize) -> Result<(), String> {
+    let tables = protocol.tables();
+    let source = Source { state: &State::new(tables), protocol: protocol.id(), tables };
+    load(target, &source, true, request_bytes, &mut |_| ()).await.map(drop)
+}
+
+/// Deletes the protocol's data and its import, so that a new live import can begin.
+///
+/// # Errors
+/// The members refuse it, or have no leader for long.
+pub async fn reset(target: &dyn Target, protocol: ProtocolId) -> Result<(), String> {
+    let run = node::random().max(1);
+    let mut request = Request::Reset { run };
+    loop {
+        let answer = until_answered(target, &request.encode(protocol)).await;
+        let answer = answer.map_err(|why| format!("{why}. The outcome is unknown: repeat the command"))?;
+        let load = Report::read(&answer)?.load;
+        if load.generation == run {
+            return Ok(());
+        }
+
+        if load.run == run {
+            request = Request::Status;
+        } else if matches!(request, Request::Status) {
+            return Err(CAME_BETWEEN.to_owned());
+        }
+        sleep(PAUSE).await;
+    }
+}
+
 struct Sender<'a> {
     target: &'a dyn Target,
     source: &'a Source<'a>,
@@ -228,7 +264,7 @@ impl Sender<'_> {
         let total = report.rows_left;
         while report.load.generation != self.run {
             if report.load.run != self.run {
-                return Err("another load of this protocol came between: run one at a time".to_owned());
+                return Err(CAME_BETWEEN.to_owned());
             }
             if !report.load.phase.is_closed() {
                 return Err(GIVEN_UP.to_owned());

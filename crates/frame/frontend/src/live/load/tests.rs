@@ -52,7 +52,7 @@ impl Protocol for Keys {
 struct Rules;
 
 impl LoadRules for Rules {
-    fn formats_of(&self, _: TableId, key: &[u8]) -> Formats {
+    fn formats_of(&self, _: TableId, key: &[u8], _: &[u8]) -> Formats {
         if key == b"modern" { Formats::Sixth } else { Formats::First }
     }
 }
@@ -150,6 +150,24 @@ impl Target for Leader {
     }
 
     fn print(&self, _: &str) {}
+}
+
+#[tokio::test]
+async fn a_reset_forgets_the_data_and_the_import_once_all_members_know_it() {
+    let leader = Leader::new(empty());
+    leader.load(&filled("rehearsal", 2100, 10_000), false).await.unwrap();
+    let mut state = leader.state();
+    put(&mut state, OTHER, "neighbour", 6);
+    assert!(reset(&Leader::new(state.clone()), OWN).await.unwrap_err().contains("upgrade finish"));
+
+    state.write_as(Formats::Seventh);
+    let leader = Leader::new(state.clone());
+    reset(&leader, OWN).await.unwrap();
+    let end = leader.state();
+    assert!(rows(&end, OWN).is_empty() && leases(&end, OWN).is_empty() && import_status(&end, OWN).is_none());
+    assert_eq!((rows(&end, OTHER), leases(&end, OTHER)), (rows(&state, OTHER), leases(&state, OTHER)));
+    assert!(end.revision() < state.revision() + 100, "other protocols see no jump of the revision");
+    assert!(generation(&end, OWN).is_some_and(|after| Some(after) != generation(&state, OWN)));
 }
 
 #[tokio::test]

@@ -51,6 +51,7 @@ async fn ask(access: &Access, options: &EtcdOptions) -> anyhow::Result<Survey> {
     let source = timeout(TIMEOUT, Source::reach(access)).await.context(STALLED)??;
     data(&source, &mut survey).await?;
     let members = timeout(TIMEOUT, source.member_count()).await.context(STALLED)??;
+    survey.servers = members;
     if members > access.urls().len() {
         survey.unchecked.push(format!("other members: the cluster has {members}. List all in --endpoints"));
     }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Error, bail, ensure};
-use frontend::live::{Batch, ImportWriter, Stage, Target};
+use frontend::live::{Batch, IS_OVER, ImportWriter, Stage, Target};
 use frontend::{CommandError, Followed};
 use prost::Message;
 use tokio::time::{interval, sleep, timeout};
@@ -113,9 +113,10 @@ async fn run(arguments: &FollowArguments, target: Arc<dyn Target>) -> anyhow::Re
     let import_writer = ImportWriter::begin(target, PROTOCOL).await.map_err(Error::msg)?;
     // An address that is wrong is told at once; later, a silent one may come back.
     let mut source = Source::reach(&arguments.access).await?;
+    import_writer.check_server_count(source.member_count().await?).map_err(Error::msg)?;
     let position = match import_writer.status() {
         None => Position { cluster: source.head().await?.cluster, copied: Some(Vec::new()), ..Position::default() },
-        Some(standing) if standing.stage == Stage::Open => bail!("the import is over: etcd clients are served"),
+        Some(standing) if standing.stage == Stage::Open => bail!(IS_OVER),
         Some(standing) => Position::decode(&standing.position[..]).context("cannot read how far the import is")?,
     };
     let position = Position { endpoints: arguments.access.clone().or_variables(variable).urls(), ..position };
@@ -152,13 +153,13 @@ impl Follower {
         let head = source.head().await?;
         ensure!(
             head.cluster == self.position.cluster,
-            "the data are those of another etcd cluster: the import began with {:x}, and this is {:x}",
+            "the data are those of another etcd cluster: the import began with {:x}, and this is {:x}. Add --replace to begin anew",
             self.position.cluster,
             head.cluster
         );
         ensure!(
             head.revision >= self.position.revision,
-            "etcd is at revision {}, and its data were copied up to {} already: was it restored from an older backup?",
+            "etcd is at revision {}, and its data were copied up to {} already: was it restored from an older backup? Add --replace to begin anew",
             head.revision,
             self.position.revision
         );

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use node::Context;
 use state::Transaction;
 
+use super::super::cluster::is_cordoned;
 use super::super::decision::Decision;
 use super::super::partition::{Change, Election};
 use super::{end_move, record, stopped};
@@ -149,6 +150,7 @@ impl<'t> Decision<'_, 't> {
             () if replicas.contains(to) => format!("broker {to} has a replica of the partition"),
             () if !self.cluster.is_active(*to) => format!("broker {to} is not active"),
             () if balance.is_draining(*to) => format!("broker {to} is draining"),
+            () if is_cordoned(&self.cluster.brokers()[to]) => format!("broker {to} has only cordoned log directories"),
             () => return Ok(()),
         })
     }

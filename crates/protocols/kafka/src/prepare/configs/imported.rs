@@ -6,8 +6,8 @@ use super::schema::{TOPIC_SETTINGS, Values};
 use super::{CLIENT_METRICS, GROUP, GroupLimits, Resource, check_settings, is_old, tiered};
 use crate::error::outcome;
 use crate::prepare::cluster::TOPIC;
-use crate::prepare::epoch::KAFKA_3_9;
 use crate::records::ConfigRecord;
+use crate::releases::KAFKA_3_9;
 use crate::tables::Tables;
 
 /// A setting of topics that Kafka 4.0 removed. Brokers without ZooKeeper have always ignored it.

@@ -27,16 +27,16 @@ use super::NAME_BYTES_IN_RECORDS;
 use super::authorize::{self, Operation};
 use super::cluster::{BROKER, MIN_IN_SYNC, TOPIC, UNCLEAN_ELECTIONS};
 use super::decision::{Decision, RECORDS, distinct};
-use super::epoch::KAFKA_3_9;
 use super::topics::check_name;
 use crate::error::{ApiError, Outcome, outcome};
 use crate::records::{ClearElrRecord, ConfigRecord, Record};
+use crate::releases::{CORDONS_LEVEL, KAFKA_3_9};
 
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
-/// Directories that take no new replicas, from `metadata.version` 30 on.
+/// The paths of a broker's directories that take no new replicas.
 const CORDONED_DIRECTORIES: &str = "cordoned.log.dirs";
 
 /// Longest value of a setting.
@@ -240,6 +240,9 @@ impl Decision<'_, '_> {
             if resource.kind == BROKER {
                 check_broker_setting(&name, value.as_deref())?;
             }
+            if resource.kind == BROKER && name == CORDONED_DIRECTORIES {
+                self.check_cordons(present.get(&name).map(String::as_str), value.as_deref())?;
+            }
             // A stored one stays valid, so it blocks no other change after an upgrade.
             if resource.kind == TOPIC && value.is_some() && self.cluster.level > KAFKA_3_9 && is_old(&name) {
                 return Err(ApiError::new(ResponseError::InvalidConfig, format!("Unknown config name: {name}")));
@@ -291,6 +294,24 @@ impl Decision<'_, '_> {
             _ => "Broker-level min.insync.replicas cannot be altered while ELR is enabled.",
         };
         Err(ApiError::new(ResponseError::InvalidConfig, message))
+    }
+
+    /// Only a broker knows its paths, and checks them before it forwards the request. So other clients can only take paths away.
+    fn check_cordons(&self, present: Option<&str>, value: Option<&str>) -> Result<(), ApiError> {
+        let invalid = |message: &str| Err(ApiError::new(ResponseError::InvalidConfig, message));
+
+        // An import by an older release of Conclave has lowered the level and kept the setting. It can be deleted.
+        let is_deleted = present.is_some() && value.is_none();
+        if self.cluster.level < CORDONS_LEVEL && !is_deleted {
+            return invalid("cordoned.log.dirs needs metadata.version 4.3-IV0.");
+        }
+
+        let cordoned: BTreeSet<&str> = schema::parts(present.unwrap_or_default()).collect();
+        let adds_path = schema::parts(value.unwrap_or_default()).any(|path| !cordoned.contains(path));
+        if adds_path && !self.request().options.is_forwarded {
+            return invalid("Only a broker can add paths to cordoned.log.dirs: use --bootstrap-server.");
+        }
+        Ok(())
     }
 
     fn check_exists(&self, resource: &Resource) -> Result<(), ApiError> {
@@ -359,6 +380,13 @@ fn known(kind: i8) -> &'static [SettingSpec] {
     }
 }
 
+/// All settings that a controller checks: the kind of resource, the name and the default.
+#[cfg(any(test, feature = "oracle"))]
+pub(crate) fn known_settings() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    let kinds = [("topic", TOPIC), ("group", GROUP), ("metrics", CLIENT_METRICS)].into_iter();
+    kinds.flat_map(|(word, kind)| known(kind).iter().map(move |(name, _, default)| (word, *name, *default)))
+}
+
 /// Whether brokers apply this setting of topics only up to Kafka 3.9.
 fn is_old(name: &str) -> bool {
     OLD_TOPIC_SETTINGS.iter().any(|(old, ..)| *old == name)
@@ -367,9 +395,6 @@ fn is_old(name: &str) -> bool {
 /// Brokers check their own settings, but never see those of `--bootstrap-controller`. The defaults of topics are known here.
 fn check_broker_setting(name: &str, value: Option<&str>) -> Result<(), ApiError> {
     let invalid = |message: String| ApiError::new(ResponseError::InvalidConfig, message);
-    if name == CORDONED_DIRECTORIES {
-        return Err(invalid(format!("{name} needs metadata.version 4.3-IV0.")));
-    }
     let known = TOPIC_SETTINGS.iter().find(|(known, ..)| describe::inherited(known).as_deref() == Some(name));
     let (Some((_, values, _)), Some(value)) = (known, value) else { return Ok(()) };
     schema::check(*values, value)

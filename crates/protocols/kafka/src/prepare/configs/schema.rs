@@ -133,6 +133,7 @@ pub(super) const METRICS_SETTINGS: &[SettingSpec] = &[
 const BROKER_LISTS: &[(&str, &str)] = &[
     ("advertised.listeners", ""),
     ("config.providers", ""),
+    ("cordoned.log.dirs", ""),
     ("group.consumer.assignors", "uniform,range"),
     ("group.coordinator.rebalance.protocols", "classic,consumer,streams"),
     ("group.share.assignors", "simple"),

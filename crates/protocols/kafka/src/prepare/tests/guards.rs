@@ -92,7 +92,13 @@ fn no_topic_is_deleted_while_deletion_is_off() {
 #[test]
 fn a_client_in_debt_neither_creates_nor_deletes_partitions() {
     let mut leader = one_broker(Rules::default());
-    let options = |tokens: f64, is_strict: bool| RequestOptions { rate: 2.0, tokens, is_strict, wants_report: true };
+    let options = |tokens: f64, is_strict: bool| RequestOptions {
+        rate: 2.0,
+        tokens,
+        is_strict,
+        wants_report: true,
+        is_forwarded: false,
+    };
     let mut both = create_topic("first", &vec![vec![1]; 30], &[]);
     both.topics.extend(creation("second", &[1], &[]).topics);
     let (answer, report) = leader.ask_on(&both, 7, "::1", options(22.0, true));

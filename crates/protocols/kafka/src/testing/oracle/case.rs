@@ -40,6 +40,11 @@ pub(super) enum Step {
         broker: i32,
         directory: usize,
     },
+    /// A broker tells its cordoned directories: those whose bits are set.
+    Cordon {
+        broker: i32,
+        directories: usize,
+    },
     /// A broker tells where it placed a replica.
     Assign {
         broker: i32,
@@ -135,6 +140,7 @@ pub(super) enum Step {
         name: &'static str,
         pattern: i8,
         principal: &'static str,
+        host: &'static str,
         operation: i8,
         permission: i8,
     },
@@ -176,7 +182,7 @@ const SETTINGS: [Setting; 20] = [
 ];
 
 /// Brokers check their own settings, so the controller takes each.
-const BROKER_SETTINGS: [Setting; 8] = [
+const BROKER_SETTINGS: [Setting; 10] = [
     ("min.insync.replicas", "1"),
     ("min.insync.replicas", "2"),
     ("unclean.leader.election.enable", "true"),
@@ -184,6 +190,8 @@ const BROKER_SETTINGS: [Setting; 8] = [
     ("log.retention.minutes", "3"),
     ("log.cleanup.policy", "compact"),
     ("cordoned.log.dirs", "/data"),
+    ("cordoned.log.dirs", "/data , /more"),
+    ("cordoned.log.dirs", " "),
     ("no.such.setting", "1"),
 ];
 
@@ -210,13 +218,16 @@ const METRICS_SETTINGS: [Setting; 8] = [
     ("match", "color=red"),
 ];
 
+/// Hosts of ACLs. Clients come from 127.0.0.1.
+const HOSTS: [&str; 9] = ["*", "*", "*", "127.0.0.0/8", "127.000.0.1/32", "10.0.0.0/8", "::/0", "127.0.0.1/33", "a/b"];
+
 /// Features, with levels around those that exist.
 const FEATURES: [(&str, &[i16]); 7] = [
-    ("metadata.version", &[22, 23, 24, 25, 26, 27, 29, 99]),
+    ("metadata.version", &[22, 23, 24, 25, 26, 27, 29, 30, 31, 32, 33, 99]),
     ("eligible.leader.replicas.version", &[0, 1, 1, 1, 2]),
     ("group.version", &[0, 1, 2]),
     ("transaction.version", &[0, 1, 2, -1]),
-    ("share.version", &[0, 1]),
+    ("share.version", &[0, 1, 2, 3]),
     ("kraft.version", &[0, 1, 2]),
     ("no.such.version", &[0, 1]),
 ];
@@ -300,7 +311,7 @@ impl Generator {
     /// What brokers do.
     fn life(&mut self) -> Step {
         let broker = self.broker();
-        match self.below(26) {
+        match self.below(29) {
             0..10 => Step::Start { broker, clean: self.one_in(2) },
             10..12 => {
                 let mistake = self.below(12);
@@ -315,6 +326,7 @@ impl Generator {
                 let partition = self.partition();
                 Step::Assign { broker, topic, partition, directory: self.pick(&[0, 0, 0, 1, 1, 2, 3]) }
             }
+            25..28 => Step::Cordon { broker, directories: self.pick(&[0, 0, 0, 1, 2, 3]) },
             _ => Step::ProducerIds { broker },
         }
     }
@@ -372,6 +384,7 @@ impl Generator {
                 name: self.pick(&["one", "two", "t", "*", "kafka-cluster"]),
                 pattern: self.pick(&[3, 4]),
                 principal: self.pick(&["User:alice", "User:alice", "User:*", "alice"]),
+                host: self.pick(&HOSTS),
                 operation: self.pick(&[2, 3, 4, 5, 6, 7, 8, 10, 11]),
                 permission: self.pick(&[2, 3, 3, 3, 3]),
             },

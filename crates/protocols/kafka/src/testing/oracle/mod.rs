@@ -6,6 +6,7 @@
 mod case;
 mod clients;
 mod compare;
+mod inventory;
 mod player;
 mod side;
 mod steps;
@@ -13,9 +14,11 @@ mod steps;
 use std::time::Duration;
 
 use self::case::draw;
+pub use self::inventory::differences;
 use self::player::Player;
 use self::side::OurController;
 pub use self::side::{ANONYMOUS, Side, ask, end_offset, fences, heartbeat_request};
+use crate::releases::RELEASES;
 
 /// The name of the cluster on both sides.
 pub const CLUSTER: &str = "hYv6ErMhQUC93bEqWBO0Sw";
@@ -46,13 +49,19 @@ pub struct Compared {
     pub early_end: Option<String>,
 }
 
+/// The release whose features both sides begin with. Half of the cases begin with an old one, and may upgrade.
+#[must_use]
+pub fn first_release(seed: u64) -> &'static str {
+    if seed.is_multiple_of(2) { "4.0" } else { RELEASES[RELEASES.len() - 1] }
+}
+
 /// Plays the case of this seed on a fresh controller and on the decisions of this crate.
 ///
 /// # Errors
 /// The first difference with the steps before it, or the failure of a side.
 pub fn compare(other: impl Side, seed: u64, steps: usize) -> OracleResult<Compared> {
     let mut theirs = Player::new(other);
-    let mut ours = Player::new(OurController::new());
+    let mut ours = Player::new(OurController::new(seed));
     let mut told = Vec::new();
     for (number, step) in draw(seed, steps).iter().enumerate() {
         let expected = match theirs.play(number, step) {
@@ -82,8 +91,8 @@ mod tests {
 
     #[test]
     fn equal_controllers_agree_and_a_further_record_is_a_difference() {
-        assert_eq!(compare(OurController::new(), 1, 50).unwrap().steps, 50);
-        let mut other = OurController::new();
+        assert_eq!(compare(OurController::new(1), 1, 50).unwrap().steps, 50);
+        let mut other = OurController::new(1);
         let body = encoded(&registration(9, CLUSTER, 9, -1));
         other.send(ANONYMOUS, BrokerRegistrationRequest::KEY, BrokerRegistrationRequest::VERSIONS.max, body).unwrap();
         assert!(compare(other, 1, 50).is_err_and(|difference| difference.starts_with("step 0")));
@@ -93,7 +102,7 @@ mod tests {
     #[test]
     fn random_cases_keep_the_invariants() {
         for seed in 0..20 {
-            let mut player = Player::new(OurController::new());
+            let mut player = Player::new(OurController::new(seed));
             for (number, step) in draw(seed, 300).iter().enumerate() {
                 player.play(number, step).unwrap_or_else(|error| panic!("seed {seed}, step {number}: {error}"));
             }

@@ -116,6 +116,7 @@ impl<S: Side> Player<S> {
                 Ok(format!("error {} ", answer.error_code))
             }
             Step::LoseDirectory { broker, directory } => self.lose_directory(*broker, *directory),
+            Step::Cordon { broker, directories } => self.cordon(*broker, *directories),
             Step::Assign { topic, .. } => {
                 let Some(request) = assign_directory(self.tables(), step) else {
                     return Ok(format!("no partition of {}", topic_name(*topic)));
@@ -190,6 +191,20 @@ impl<S: Side> Player<S> {
         self.live(broker, None);
         let answer = self.ask(&heartbeat(broker, epoch, want_fence, false))?;
         self.live(broker, Some((epoch, want_fence)));
+        Ok(format!("error {} {}", answer.error_code, answer.is_fenced))
+    }
+
+    fn cordon(&mut self, broker: i32, bits: usize) -> OracleResult<String> {
+        let Some(&(epoch, want_fence)) = self.living.get(&broker) else { return Ok("dead".to_owned()) };
+        let known = self.tables().broker(broker).ok_or("a living broker is not registered")?;
+
+        // Kafka also stores directories that have failed, which has no effect.
+        if known.log_dirs.len() < directories(broker).len() {
+            return Ok("a directory has failed".to_owned());
+        }
+        let cordoned = known.log_dirs.iter().enumerate().filter(|(place, _)| bits & 1 << place != 0);
+        let cordoned = cordoned.map(|(_, directory)| *directory).collect();
+        let answer = self.ask(&heartbeat(broker, epoch, want_fence, false).with_cordoned_log_dirs(Some(cordoned)))?;
         Ok(format!("error {} {}", answer.error_code, answer.is_fenced))
     }
 

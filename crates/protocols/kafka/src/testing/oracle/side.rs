@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request as Message;
+use state::Formats;
 
 use super::compare::records_of;
-use super::{CLUSTER, OracleResult};
-use crate::command::Reply;
+use super::{CLUSTER, OracleResult, first_release};
+use crate::command::{Command, Reply, RequestOptions};
 use crate::records::{Record, decode_batch};
 use crate::settings::Rules;
 use crate::testing::{CAUGHT_UP, Leader, decoded, encoded, heartbeat};
@@ -75,16 +76,29 @@ pub(super) struct OurController {
 }
 
 impl OurController {
-    pub(super) fn new() -> OurController {
+    pub(super) fn new(seed: u64) -> OurController {
         let super_users = Some(format!("User:{ANONYMOUS}"));
-        let rules = Rules { authorization: Some(true), super_users, ..Rules::default() };
-        OurController { leader: Leader::new(rules, CLUSTER), next: 0 }
+        let rules =
+            Rules { authorization: Some(true), super_users, first_release: first_release(seed), ..Rules::default() };
+        let mut leader = Leader::new(rules, CLUSTER);
+        leader.state.write_as(Formats::Seventh);
+        OurController { leader, next: 0 }
     }
 }
 
 impl Side for OurController {
     fn send(&mut self, user: &str, key: i16, version: i16, body: Bytes) -> OracleResult<Bytes> {
-        match self.leader.request(&format!("User:{user}"), key, version, body, CAUGHT_UP) {
+        let request = Command::Request {
+            principal: format!("User:{user}"),
+            host: "127.0.0.1".to_owned(),
+            key,
+            version,
+            body,
+            read_offset: CAUGHT_UP,
+            // Kafka's controller gets the requests of other users in an envelope.
+            options: RequestOptions { is_forwarded: user != ANONYMOUS, ..RequestOptions::default() },
+        };
+        match self.leader.command(&request) {
             Reply::Answer(answer) => Ok(answer),
             reply => Err(format!("request {key} is not answered: {reply:?}")),
         }

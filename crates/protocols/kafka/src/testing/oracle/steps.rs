@@ -114,7 +114,7 @@ pub(super) fn delete_topic(name: &str, id: Option<Uuid>, by: usize) -> DeleteTop
 }
 
 pub(super) fn create_acl(step: &Step) -> CreateAclsRequest {
-    let Step::CreateAcl { resource, name, pattern, principal, operation, permission } = step else {
+    let Step::CreateAcl { resource, name, pattern, principal, host, operation, permission } = step else {
         return CreateAclsRequest::default();
     };
     let entry = create_acls_request::AclCreation::default()
@@ -122,7 +122,7 @@ pub(super) fn create_acl(step: &Step) -> CreateAclsRequest {
         .with_resource_name(text(name))
         .with_resource_pattern_type(*pattern)
         .with_principal(text(principal))
-        .with_host(text("*"))
+        .with_host(text(host))
         .with_operation(*operation)
         .with_permission_type(*permission);
     CreateAclsRequest::default().with_creations(vec![entry])

@@ -91,6 +91,23 @@ pub(crate) fn service(
     Ok(actions)
 }
 
+/// Leaves only the registrations among the [`service`] actions, if the others set nothing. A service that is created or configured has
+/// protection even at the threshold 0, so it would list dead instances as healthy.
+pub(crate) fn without_default_settings(mut actions: Vec<Action>) -> Vec<Action> {
+    let is_registration = |action: &Action| matches!(action, Action::Register(_));
+    let is_default = |action: &Action| match action {
+        Action::CreateService(create) => create.protect_threshold == 0.0 && create.metadata.is_empty(),
+        Action::SetCluster(SetCluster { cluster, .. }) => {
+            cluster.check() == CheckKind::Tcp && cluster.check_port.is_none() && cluster.metadata.is_empty()
+        }
+        other => is_registration(other),
+    };
+    if actions.iter().any(is_registration) && actions.iter().all(is_default) {
+        actions.retain(is_registration);
+    }
+    actions
+}
+
 fn cluster(service: &str, source: answers::Cluster, findings: &mut Findings) -> registry::Cluster {
     let port = source.check_port();
     let checks_instance_port = source.checks_instance_port();

@@ -34,6 +34,10 @@ impl Source {
         Source { client, api }
     }
 
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// With v3 if the server has it.
     pub(super) async fn detect(client: Client) -> Result<Source, Failure> {
         let has_v3 = client.get("/v3/admin/core/namespace/list", &[]).await?.status == StatusCode::OK;

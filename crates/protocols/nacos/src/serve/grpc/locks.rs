@@ -10,9 +10,15 @@ use serde::{Deserialize, Serialize};
 use super::Call;
 use crate::error::Error;
 use crate::serve::locks;
+use crate::serve::now_milliseconds;
 use crate::wire::{self, Payload, lenient};
 
 const RESPONSE: &str = "LockOperationResponse";
+
+/// The operations that came with the client 3.3.
+const NEWER_OPERATIONS: [&str; 2] = ["RENEW", "CANCEL_WAIT"];
+const UNSUPPORTED: &str =
+    "reentrant locks, waiting and renewal are not supported: use the lockType NACOS_LOCK, with ACQUIRE and RELEASE";
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -61,13 +67,18 @@ pub(crate) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
 
 async fn operate(call: &Call<'_>, request: LockRequest) -> Result<Option<u64>, Error> {
     let LockInstance { key, expired_time, lock_type, params } = request.lock_instance;
-    if !["", "NACOS_LOCK"].contains(&lock_type.as_str()) {
-        return Err(Error::Invalid("invalid lockType: use NACOS_LOCK".to_owned()));
-    }
     let shared = call.shared;
+    let operation = request.lock_operation_enum.as_str();
+    if !["", "NACOS_LOCK"].contains(&lock_type.as_str()) || NEWER_OPERATIONS.contains(&operation) {
+        if shared.unsupported_locks.note(now_milliseconds(), || format!("{key:.200}")) {
+            tracing::warn!("refused the lock {:?}: {UNSUPPORTED}", format!("{key:.200}"));
+        }
+        return Err(Error::Invalid(UNSUPPORTED.to_owned()));
+    }
+
     let caller = &call.caller;
     let owner = &call.session.name;
-    match request.lock_operation_enum.as_str() {
+    match operation {
         "ACQUIRE" => {
             let duration = expired_time.and_then(|time| u64::try_from(time).ok()).map(Duration::from_millis);
             locks::acquire(shared, caller, owner, &key, duration).await

@@ -36,9 +36,9 @@ fn the_format_of_spread_values_stays_and_no_older_cluster_loads_it() {
     let mut rows = bench.state.prefix(ELEMENTS, FIRST_ELEMENT);
     for (key, value) in expected {
         assert_eq!(rows.next().map(|(key, row)| (key, row.value())), Some((key, value)));
-        assert_eq!(RedisLoadRules.formats_of(ELEMENTS, key), Formats::Sixth);
+        assert_eq!(RedisLoadRules.formats_of(ELEMENTS, key, &[]), Formats::Sixth);
     }
-    assert_eq!(RedisLoadRules.formats_of(ELEMENTS, &scan_key(b"h")), Formats::First);
+    assert_eq!(RedisLoadRules.formats_of(ELEMENTS, &scan_key(b"h"), b""), Formats::First);
     for (key, kind, id, insertions, bytes) in [(b"h", 4, 0, 10, 10), (b"l", 5, 1, 10, 5), (b"z", 6, 2, 0, 13)] {
         let numbers = [0, (1 << 63) + id, insertions, 1, bytes].map(u64::to_be_bytes);
         assert_eq!(bench.state.get(KEYS, key).unwrap().value(), [&[kind], numbers.as_flattened()].concat());

@@ -24,7 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Error, bail, ensure};
-use frontend::live::{Batch, ImportWriter, Stage, Target, WriteOutcome};
+use frontend::live::{Batch, IS_OVER, ImportWriter, Stage, Target, WriteOutcome};
 use frontend::{CommandError, Followed, Scratch};
 use tokio::sync::mpsc::Receiver;
 use zookeeper_data::{DataError, Replay, ServerFolder, Verification};
@@ -76,6 +76,8 @@ struct Follower {
     import_writer: ImportWriter,
     /// The newest zxid that the members or the clients of the source may have seen.
     revision: u64,
+    /// The servers' addresses for their quorum, by which the members recognise them.
+    addresses: Vec<String>,
     mirror: Option<Mirror>,
     pass: Option<Pass>,
     /// With `--finish`: the folder of the server that stops last.
@@ -99,6 +101,8 @@ async fn run(arguments: FollowArguments, target: Arc<dyn Target>) -> anyhow::Res
     let FollowArguments { quorum, finish, log_dir } = arguments;
     let folder = finish.as_deref().map(|data| ServerFolder::open(data, log_dir.as_deref())).transpose()?;
     let mut follower = Follower::begin(target, folder).await?;
+    follower.import_writer.check_server_count(quorum.len()).map_err(Error::msg)?;
+    follower.addresses = quorum.iter().map(|server| server.quorum.clone()).collect();
     if let Some(data) = &finish {
         follower.last_position = recheck::position(&quorum, data, log_dir.as_deref());
     }
@@ -111,14 +115,21 @@ impl Follower {
     async fn begin(target: Arc<dyn Target>, folder: Option<ServerFolder>) -> anyhow::Result<Follower> {
         let import_writer = ImportWriter::begin(target, PROTOCOL).await.map_err(Error::msg)?;
         let revision = match import_writer.status() {
-            Some(standing) if standing.stage == Stage::Open => {
-                bail!("the import is over: ZooKeeper clients are served")
-            }
+            Some(standing) if standing.stage == Stage::Open => bail!(IS_OVER),
             standing => standing.map_or(1, |standing| standing.revision),
         };
         let last_position = WHOLE.to_vec();
         let progress = Progress::begin();
-        Ok(Follower { import_writer, revision, mirror: None, pass: None, folder, last_position, progress })
+        Ok(Follower {
+            import_writer,
+            revision,
+            addresses: Vec::new(),
+            mirror: None,
+            pass: None,
+            folder,
+            last_position,
+            progress,
+        })
     }
 
     /// Ends with a report once the servers are stopped and both sides are equal.
@@ -134,6 +145,10 @@ impl Follower {
             }
             for event in waiting.drain(..) {
                 is_stopped |= matches!(event, Event::Stopped);
+                // Only now are the addresses known to be right.
+                if matches!(event, Event::Joined { .. }) && !self.addresses.is_empty() {
+                    self.import_writer.claim(&self.addresses).await.map_err(Error::msg)?;
+                }
                 self.take(event)?;
             }
             self.place_changes().await?;
@@ -174,7 +189,7 @@ impl Follower {
         ensure!(
             zxid.max(1) >= revision,
             "the server is at zxid {zxid:#x}, and its ensemble was copied up to {revision:#x} already. \
-             Use the same ensemble, and for --finish the data folder of the server that stopped last"
+             Use the same ensemble, and for --finish the data folder of the server that stopped last. Or add --replace to begin anew"
         );
         self.mirror = Some(Mirror::new(tree));
         self.pass = Some(Pass::default());

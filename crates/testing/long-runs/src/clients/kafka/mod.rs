@@ -1,6 +1,7 @@
 //! Kafka's tools, and clients that are not in Java, with brokers of one release; and the move of a cluster to an ensemble and back.
 
 pub(super) mod guarded;
+pub(super) mod newest;
 pub(super) mod rolling;
 
 use std::path::Path;

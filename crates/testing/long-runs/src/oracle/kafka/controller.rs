@@ -20,13 +20,10 @@ use kafka_protocol::messages::{
     ApiKey, BrokerHeartbeatRequest, DescribeAclsRequest, EnvelopeRequest, EnvelopeResponse, FetchRequest,
     FetchResponse, RequestHeader, ResponseHeader,
 };
-use kafka_protocol::protocol::{Decodable as _, Encodable as _, Request as _};
+use kafka_protocol::protocol::{Decodable as _, Encodable as _, Message as _, Request as _};
 use tempfile::TempDir;
 use test_kit::Wait;
 use uuid::Uuid;
-
-/// Where Kafka's jars are, as a class path.
-const JARS: &str = "CONCLAVE_KAFKA";
 
 /// The end of a broker's session, and how often living ones beat. No busy machine is silent for so long.
 const SESSION_MILLISECONDS: u64 = 6000;
@@ -54,8 +51,8 @@ pub(super) struct RealController {
 }
 
 impl RealController {
-    pub(super) fn start() -> OracleResult<RealController> {
-        let jars = std::env::var(JARS).map_err(|_| format!("{JARS} is not set: use cargo xtask oracle kafka"))?;
+    /// Starts it from these jars, with the features of this release.
+    pub(super) fn start(jars: &str, release: &str) -> OracleResult<RealController> {
         let folder = tempfile::tempdir().map_err(|error| format!("no folder for the controller: {error}"))?;
         let address = test_kit::free_address();
         let settings = folder.path().join("controller.properties");
@@ -64,17 +61,17 @@ impl RealController {
             .map_err(told)?;
         let java = |class: &str| {
             let mut java = Command::new("java");
-            java.args(QUICK_START).args(["-Xmx512m", "-cp", &jars, class]).stdout(Stdio::null()).stderr(Stdio::null());
+            java.args(QUICK_START).args(["-Xmx512m", "-cp", jars, class]).stdout(Stdio::null()).stderr(Stdio::null());
             java
         };
         let mut format = java("kafka.tools.StorageTool");
-        format.args(["format", "--standalone", "--release-version", "4.0", "-t", CLUSTER, "-c"]).arg(&settings);
+        format.args(["format", "--standalone", "--release-version", release, "-t", CLUSTER, "-c"]).arg(&settings);
         for feature in ["eligible.leader.replicas.version=1", "group.version=1", "transaction.version=2"] {
             format.args(["--feature", feature]);
         }
         let formatted = format.status().map_err(|error| format!("java does not start: {error}"))?;
         if !formatted.success() {
-            return Err("kafka-storage format fails: are the jars those of Kafka 4.4?".to_owned());
+            return Err("kafka-storage format fails: are these the pinned jars?".to_owned());
         }
         let process = java("kafka.Kafka").arg(&settings).spawn();
         let _process = Process(process.map_err(|error| format!("java: {error}"))?);
@@ -254,7 +251,7 @@ fn beat(connection: &mut Connection, lives: &LiveBrokers) -> OracleResult<()> {
     let lives = lives.lock().unwrap_or_else(PoisonError::into_inner);
     for (&broker, &(epoch, want_fence)) in lives.iter() {
         let body = heartbeat_request(broker, epoch, want_fence);
-        connection.send(BrokerHeartbeatRequest::KEY, 1, &body)?;
+        connection.send(BrokerHeartbeatRequest::KEY, BrokerHeartbeatRequest::VERSIONS.max, &body)?;
     }
     Ok(())
 }
