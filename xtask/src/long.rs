@@ -233,13 +233,8 @@ fn profile_of(program: &str, is_server_built: bool) -> &'static str {
 }
 
 /// The files that decide the outcomes of the originals in the fault lab: its scenarios, its clients and the pinned versions.
-const LAB: [&str; 5] = [
-    "crates/testing/long-runs/src/eureka_server.rs",
-    "crates/testing/long-runs/src/faults/",
-    "crates/testing/e2e/src/",
-    pinned::SCRIPTS,
-    "xtask/src/pinned/",
-];
+const LAB: [&str; 4] =
+    ["crates/testing/long-runs/src/faults/", "crates/testing/e2e/src/", pinned::SCRIPTS, "xtask/src/pinned/"];
 
 /// `cargo xtask faults`: the fault lab, with the server of this tree or of a commit.
 pub(crate) fn faults(root: &Path, commit: Option<&str>, arguments: &[OsString]) -> anyhow::Result<ExitCode> {

@@ -19,6 +19,8 @@ pub(crate) enum Tool {
     Chromium,
     /// etcd and etcdctl.
     Etcd,
+    /// The server of Spring Cloud Netflix.
+    Eureka,
     /// Our programs with the Go clients of etcd and ZooKeeper.
     GoClients,
     /// The workers of placement in Go.
@@ -52,7 +54,7 @@ impl Tool {
             Tool::GoClients => &["apt-get", "go"],
             Tool::GoWorkers => &["go"],
             Tool::Helm | Tool::SeaweedFs => &["micromamba"],
-            Tool::Kafka | Tool::RocketMq | Tool::TutorialService => &["javac", "mvn"],
+            Tool::Eureka | Tool::Kafka | Tool::RocketMq | Tool::TutorialService => &["javac", "mvn"],
             Tool::OldServer(_) => &["git", "tar"],
             Tool::Python | Tool::TutorialClients => &["python3"],
             Tool::ZooKeeper => &["apt-get", "javac"],
@@ -71,6 +73,7 @@ impl Tool {
         match self {
             Tool::Chromium => debian::CHROMIUM.unpack(root).map(drop),
             Tool::Etcd => debian::ETCD.unpack(root).map(drop),
+            Tool::Eureka => super::eureka_server(root).map(drop),
             Tool::GoClients => build_go_clients(root),
             Tool::GoWorkers => placement::build_go_workers(root),
             Tool::Haproxy => debian::HAPROXY.unpack(root).map(drop),

@@ -5,7 +5,7 @@ use super::suite::Tier::{Changed, Ci, Long, Quick, Release};
 use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
 use super::suite::{Suite, Tier};
 use crate::pinned::Tool::{
-    Chromium, Etcd, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
+    Chromium, Etcd, Eureka, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
     RocketMq, SeaweedFs, TutorialClients, TutorialService, Utilities, ZooKeeper,
 };
 
@@ -182,6 +182,19 @@ pub(crate) static SUITES: &[Suite] = &[
         "crates/testing/e2e/tests/cluster/etcd_data.rs",
         STORAGE_TESTS,
     ]),
+    clients(Changed, "rehearsals", &["crates/testing/e2e/tests/cluster/rehearsals/"])
+        .tools(&[Etcd, Eureka, Kafka, Redis, RocketMq, ZooKeeper])
+        .paths(&[
+            "crates/frame/frontend/src/live/",
+            "crates/protocols/etcd/src/migration/",
+            "crates/protocols/eureka/",
+            "crates/protocols/kafka/src/migration/",
+            "crates/protocols/nacos/src/migration/",
+            "crates/protocols/rocketmq/",
+            "crates/protocols/sentinel/src/translate/",
+            "crates/protocols/zookeeper/src/migration/",
+            "crates/conclave/src/live_import.rs",
+        ]),
     clients(
         Changed,
         "backups",
@@ -263,7 +276,7 @@ pub(crate) static SUITES: &[Suite] = &[
     short_run(Changed, "oracle-kafka-short", "oracle kafka --operations 100")
         .paths(&["crates/protocols/kafka/", ORACLES]),
     short_run(Changed, "oracle-eureka-short", "oracle eureka --cases 3").paths(&[
-        "crates/testing/long-runs/src/eureka_server.rs",
+        "crates/testing/e2e/src/eureka/server.rs",
         "crates/protocols/eureka/",
         "crates/frame/registry/",
         ORACLES,

@@ -8,7 +8,6 @@ mod clickhouse;
 mod clients;
 mod command_line;
 mod compare;
-mod eureka_server;
 mod failover;
 mod faults;
 mod h2spec;

@@ -45,7 +45,7 @@ async fn all_bytes_arrive_across_key_updates_although_the_receiver_never_answers
             near.writable().await.unwrap();
         }
 
-        let mut received = Vec::new();
+        let mut received = Vec::<u8>::new();
         while received.len() < sent.len() {
             let mut buffer = [0; 3000];
             let bytes = decryptor.read(&far, &mut buffer).unwrap();

@@ -13,7 +13,7 @@ mod variables;
 mod yaml;
 
 use flags::FLAGS;
-use flags::Translation::{Choice, Count, Elsewhere, Milliseconds, No, Restriction, Seconds, Span, Tokens};
+use flags::Translation::{Choice, Count, Elsewhere, Milliseconds, Needless, No, Restriction, Seconds, Span, Tokens};
 use settings::translation::{
     Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, milliseconds, raise_request_limits, whole,
     yes_or_no,
@@ -75,6 +75,7 @@ fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
     };
     match translation {
         Elsewhere => {}
+        Needless(reason) => document.note_needless(name, reason),
         No(reason) => document.remark(setting, reason),
         Restriction(reason) => {
             if yes_or_no(value) != Some(false) && value != "*" {

@@ -95,7 +95,10 @@ fn from_table(settings: &SourceSettings, listener: &Listener, document: &mut Doc
             }
             _ if name.starts_with(LISTENER) => format!("ignored: members have only the listener {}", listener.name),
             (_, None) => "ignored: unknown setting".to_owned(),
-            (_, Some(Brokers)) => "ignored: only brokers read it".to_owned(),
+            (_, Some(Brokers)) => {
+                document.note_needless(name, "only brokers read these");
+                continue;
+            }
             _ if plain.starts_with("ssl.") && !listener.has_tls => format!("ignored: {} has no TLS", listener.name),
             _ if is_of_sasl && !listener.has_sasl => format!("ignored: {} has no SASL", listener.name),
             (_, Some(No(why))) => format!("not supported: {why}"),

@@ -265,7 +265,7 @@ fn each_setting_of_kafka_is_translated_or_named() {
     let left: Vec<&str> = names.iter().copied().filter(is_left).chain(["unheard.of"]).collect();
     let text = check(&left.iter().flat_map(|name| [name, "=hidden\n"]).collect::<String>()).text;
     for name in left {
-        assert!(text.contains(&format!(" {name}: ")), "{name} is not named in\n{text}");
+        assert!(text.split([' ', ',', ':', '\n']).any(|word| word == name), "{name} is not named in\n{text}");
     }
     let limits = names.iter().filter(|name| matches!(find(name), Some(Translation::GroupLimit)));
     let translated = check(&limits.flat_map(|name| [name, "=5\n"]).collect::<String>());

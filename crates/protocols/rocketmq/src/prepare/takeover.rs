@@ -37,9 +37,21 @@ fn add(set: &mut ReplicaSet, id: u64, address: &str) -> bool {
     has_room
 }
 
+/// Installations often share the name of a set. The list of another one would count as complete, and could hide the newest replica.
+fn is_of_another_installation(state: &State, import: &Import) -> bool {
+    let routed = tables::brokers(state, &import.set);
+    let is_listed = |address: &String| import.replicas.values().any(|listed| listed == address);
+    !routed.is_empty() && !routed.iter().any(|(_, broker)| is_listed(&broker.address))
+}
+
 /// What the previous controllers know of a set. A repetition writes nothing, and a set that had a master here ignores it.
 pub(super) fn import(transaction: &mut Transaction<'_>, import: &Import) -> Response {
     let Some(mut set) = open_set(transaction.state(), &import.set) else { return Response::default() };
+    if is_of_another_installation(transaction.state(), import) {
+        let remark = "no broker of this set is known to those controllers, so they belong to another installation";
+        return Response::refused(code::SYSTEM_ERROR, remark.to_owned());
+    }
+
     let before = set.clone();
     begin(&mut set, true, "the set comes from the previous controllers");
     let mut takeover = set.takeover.take().expect("the set waits");

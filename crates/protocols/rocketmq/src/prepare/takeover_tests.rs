@@ -189,6 +189,19 @@ fn no_order_of_starting_elects_a_broker_that_lacks_messages() {
 }
 
 #[test]
+fn a_set_of_the_same_name_in_another_installation_is_not_imported() {
+    let mut ensemble = Ensemble::new();
+    ensemble.route(0, Broker(1, 5, 300), 5);
+    let replicas = [(1, "elsewhere".to_owned())].into();
+    let refusal = ensemble.decide(Kind::Import(Import { set: "b".to_owned(), replicas, ..Import::default() }));
+    assert!(refusal.remark.unwrap().contains("another installation"));
+    assert!(ensemble.set().replicas.is_empty());
+
+    ensemble.import(&HISTORIES[0]);
+    assert_eq!(ensemble.set().replicas.len(), 3);
+}
+
+#[test]
 fn a_running_master_keeps_its_office_once_all_have_left_the_previous_controllers() {
     // The heartbeat of the slave is later than that of its master.
     let slave = Broker(1, 6, 410);

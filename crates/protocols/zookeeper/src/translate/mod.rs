@@ -11,7 +11,7 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use keys::Translation::{Bytes, Count, Elsewhere, Flag, Limit, Milliseconds, None as No, Restriction, Text};
+use keys::Translation::{Bytes, Count, Elsewhere, Flag, Limit, Milliseconds, Needless, None as No, Restriction, Text};
 use keys::{KEYS, WHITELIST};
 
 use settings::text;
@@ -189,6 +189,7 @@ fn single(name: &str, setting: &SourceSetting, document: &mut Document<'_>) {
     };
     match translation {
         Elsewhere => {}
+        Needless(why) => document.note_needless(name, why),
         No(why) => document.remark(setting, &format!("ignored: {why}")),
         Restriction(why) => {
             if says(setting, document) {

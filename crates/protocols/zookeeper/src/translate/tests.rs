@@ -69,7 +69,7 @@ fn an_ensemble_keeps_its_hosts_ports_and_limits() {
     assert_eq!(options.words.iter().collect::<Vec<_>>(), ["mntr", "ruok"]);
     assert!(zookeeper(&translated).rules.enforce_quotas);
     for named in [
-        "initLimit=10: ignored",
+        "no effect: autopurge.purgeInterval (old log",
         "mysterious.key: ignored",
         "digestAlg=SHA-256: ignored: digests must use SHA-1",
         "server.3 is an observer",
@@ -307,7 +307,7 @@ fn every_key_of_theirs_with_a_counterpart_leads_to_one_of_ours() {
             Translation::Bytes(_) => "1048576",
             Translation::Flag(_) | Translation::Restriction(_) => "false",
             Translation::Text(_) => "text",
-            Translation::Elsewhere | Translation::None(_) => continue,
+            Translation::Elsewhere | Translation::Needless(_) | Translation::None(_) => continue,
         };
         // Both of these need files for encryption.
         if !["client.portUnification", "portUnification"].contains(name) {

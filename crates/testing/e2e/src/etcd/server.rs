@@ -39,6 +39,17 @@ impl RealServer {
     /// As [`RealServer::start`].
     pub fn start_at(folder: &Path, client: &str) -> anyhow::Result<RealServer> {
         let [peer] = free_addresses();
+        let flags = format!(
+            "--listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} --initial-cluster default=http://{peer}"
+        );
+        RealServer::start_member(folder, client, &flags)
+    }
+
+    /// The same, with these flags for its peers. Spaces separate them.
+    ///
+    /// # Errors
+    /// As [`RealServer::start`].
+    pub fn start_member(folder: &Path, client: &str, flags: &str) -> anyhow::Result<RealServer> {
         let url = |address: &str| format!("http://{address}");
         // It ends with the thread that started it, even if that is killed outright.
         let mut command = Command::new("setpriv");
@@ -46,8 +57,7 @@ impl RealServer {
         command.args(["--pdeathsig", "KILL", "--"]).arg(program);
         command.arg("--data-dir").arg(folder.join("data"));
         command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
-        command.args(["--listen-peer-urls", &url(&peer), "--initial-advertise-peer-urls", &url(&peer)]);
-        command.args(["--initial-cluster", &format!("default={}", url(&peer)), "--bcrypt-cost", "4"]);
+        command.args(flags.split(' ')).args(["--bcrypt-cost", "4"]);
         command.args(["--logger", "zap", "--log-level", "fatal", "--snapshot-count", "1000000000"]);
         let errors = folder.join("errors");
         command.stdin(Stdio::null()).stderr(File::create(&errors)?);

@@ -1,6 +1,7 @@
-//! Helpers for tests and measurements of Eureka: a lean HTTP client, and registrations.
+//! Helpers for tests and measurements of Eureka: a lean HTTP client, registrations, and the real server.
 
 pub mod http;
+pub mod server;
 
 use std::path::{Path, PathBuf};
 

@@ -14,7 +14,7 @@ pub struct Servers {
     purpose: Purpose,
     addresses: Vec<String>,
     /// The values of their `server.N` lines.
-    pub(super) lines: Vec<String>,
+    pub lines: Vec<String>,
     folder: tempfile::TempDir,
 }
 

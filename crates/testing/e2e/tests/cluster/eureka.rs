@@ -16,7 +16,7 @@ fn clients(ensemble: &Ensemble) -> [Client; 3] {
 }
 
 /// An instance whose lease outlasts any stall of the test.
-fn lasting(application: &str, id: &str, port: u16) -> Value {
+pub(crate) fn lasting(application: &str, id: &str, port: u16) -> Value {
     let mut body = registration(application, id, port);
     body["instance"]["leaseInfo"]["durationInSecs"] = json!(3600);
     body
@@ -32,7 +32,7 @@ fn decided(client: &mut Client, method: &str, path: &str) -> u16 {
 }
 
 /// `ID STATUS` of each instance in the full list.
-fn instances(list: &Value) -> Vec<String> {
+pub(crate) fn instances(list: &Value) -> Vec<String> {
     let applications = list["applications"]["application"].as_array().unwrap();
     let all = applications.iter().flat_map(|application| application["instance"].as_array().unwrap());
     all.map(|one| format!("{} {}", one["instanceId"].as_str().unwrap(), one["status"].as_str().unwrap())).collect()
@@ -45,7 +45,7 @@ fn current(client: &mut Client) -> Vec<String> {
 }
 
 /// Waits for a full list. A write of a Nacos client can be acknowledged before Eureka's clients see it.
-fn wait_for_list(client: &mut Client, expected: &[&str]) {
+pub(crate) fn wait_for_list(client: &mut Client, expected: &[&str]) {
     wait_until("the full list", || {
         let listed = instances(&client.json("/apps")?);
         anyhow::ensure!(listed == expected, "Eureka lists {listed:?}");

@@ -123,6 +123,33 @@ fn a_bridge_shares_instances_and_configurations_through_a_dead_leader_and_a_cut_
 }
 
 #[test]
+fn a_bridge_notices_a_wrong_key_for_tokens_and_a_new_password_of_its_user() {
+    let source = Ensemble::start_with(1, LOGINS).unwrap();
+    let old = Side::of(&source.members()[0]);
+    let [password, key] = ["old.password", "old.key"].map(|name| source.data().join(name));
+    std::fs::write(&password, PASSWORD).unwrap();
+    std::fs::write(&key, "TheKeyOfAnotherInstallationTheKeyOfAnotherI=").unwrap();
+    let begin = [source.members()[0].nacos.as_str(), "--username", "nacos", "--password-file", text(&password)];
+    let start = |settings: &[&str]| {
+        let target = Ensemble::start_with(1, &[LOGINS, settings].concat()).unwrap();
+        Side::of(&target.members()[0]);
+        target
+    };
+
+    let with_key = format!("nacos.previous_token_key_file={}", key.display());
+    let target = start(&[&with_key, "nacos.previous_token_key_until=9000-01-01"]);
+    let refusal = refused(&follow(&target.members()[0], &begin));
+    assert!(refusal.contains("sign tokens with another key"), "{refusal}");
+
+    let target = start(&[]);
+    let member = &target.members()[0];
+    well(&follow(member, &begin));
+    old.call("PUT", "/v1/auth/users?username=nacos&newPassword=another-password").unwrap();
+    // A member, unlike Nacos, ends the tokens of the old password at once.
+    wait_for_words("the bridge", || well(&follow(member, &["--status"])), &["password"]);
+}
+
+#[test]
 fn an_abandoned_bridge_keeps_the_configurations_and_drops_the_copies() {
     let source = Ensemble::start(1).unwrap();
     let target = Ensemble::start(1).unwrap();

@@ -1,5 +1,8 @@
-//! One rule for all moves that follow a running system: a repeated command goes on, a new move refuses data, and `--replace` begins
-//! from empty. etcd and ZooKeeper are the real servers. For Nacos, a second cluster is the old server.
+//! One rule for all moves: a repeated command goes on, a new move refuses data, and `--replace` begins from empty. A move that merges
+//! overwrites and revives nothing. The old servers are real, except that a second cluster stands in for Nacos.
+
+mod loaded;
+mod merged;
 
 use std::process::Command;
 
@@ -7,13 +10,14 @@ use conclave_e2e::binary;
 use conclave_e2e::clients::{etcdctl, zkcli};
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::etcd::server::RealServer;
+use conclave_e2e::free_addresses;
 use conclave_e2e::nacos::http::Client;
 use conclave_e2e::process::Process;
 use conclave_e2e::zookeeper::connection::Session;
 use conclave_e2e::zookeeper::nodes::{NodeClient, create};
 use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
-use test_kit::{free_addresses, wait_until};
+use test_kit::wait_until;
 
 use crate::backups::refused;
 use crate::storage::well;

@@ -5,6 +5,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::clients::etcdctl;
@@ -15,12 +16,18 @@ use conclave_e2e::{admin, free_addresses};
 use test_kit::wait_until;
 
 use crate::backups::{OF_THE_MACHINE, refused};
-use crate::storage::{text, well};
+use crate::storage::{conclave, text, well};
 
 /// An address of this machine that no other process of the tests uses, so the usual ports are free there.
 fn machine(number: u32) -> String {
     let [_, high, middle, low] = ((number << 22) | (std::process::id() & 0x3F_FFFF)).to_be_bytes();
     format!("127.{high}.{middle}.{low}")
+}
+
+/// The tests of one process take turns on its machines.
+fn take_machines() -> MutexGuard<'static, ()> {
+    static MACHINES: Mutex<()> = Mutex::new(());
+    MACHINES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn wait_until_ready(address: &str) {
@@ -29,6 +36,7 @@ fn wait_until_ready(address: &str) {
 
 #[test]
 fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
+    let _turn = take_machines();
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let old = RealServer::start(folder.path()).unwrap();
@@ -94,7 +102,75 @@ fn a_live_move_on_the_same_machines_works_from_the_translated_files() {
 }
 
 #[test]
+fn an_etcd_that_grew_by_member_add_ends_with_three_members() {
+    let _turn = take_machines();
+    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let hosts = [1, 2, 3].map(machine);
+    let clients = hosts.each_ref().map(|host| format!("{host}:2379"));
+    let peers = hosts.each_ref().map(|host| format!("http://{host}:2380"));
+    // The flags of a member whose list has the first members, as kubeadm writes them.
+    let flags = |place: usize, listed: usize| {
+        let list: Vec<String> = (0..listed).map(|place| format!("cp{place}={}", peers[place])).collect();
+        let state = if place == 0 { "new" } else { "existing" };
+        format!(
+            "--name cp{place} --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --initial-cluster {} \
+             --initial-cluster-state {state}",
+            list.join(","),
+            peer = peers[place]
+        )
+    };
+    let mut old = Vec::new();
+    for place in 0..3 {
+        if place > 0 {
+            let add = ["member", "add", &format!("cp{place}"), "--peer-urls", &peers[place]];
+            let is_listed =
+                || etcdctl(&clients[0], &["member", "list"], "").is_ok_and(|list| list.contains(&peers[place]));
+            wait_until("a further member", || etcdctl(&clients[0], &add, "").is_ok() || is_listed());
+        }
+        old.push(RealServer::start_member(folders[place].path(), &clients[place], &flags(place, place + 1)).unwrap());
+        wait_until("a write", || etcdctl(&clients[place], &["put", "key", "value"], ""));
+    }
+    let translate = |place: usize, listed: usize| {
+        let data = folders[place].path().join(format!("conclave-{listed}"));
+        let client = &clients[place];
+        let flags = format!(
+            "{} --listen-client-urls http://{client} --advertise-client-urls http://{client}",
+            flags(place, listed)
+        );
+        let config = data.with_extension("toml");
+        fs::write(&config, well(&["config", "from-etcd", "--live", "--data", text(&data), "--", &flags])).unwrap();
+        config
+    };
+    let endpoints = format!("--endpoints={}", clients.join(","));
+
+    // The first member's own flags name only itself.
+    let outdated = translate(0, 1);
+    let check = conclave(&["import", "check", "etcd", &endpoints, "--accept-unchecked", "--config", text(&outdated)]);
+    assert!(!check.success && check.output.contains("has 3 servers, and the new one only 1"), "{check:?}");
+    let alone = serve(&outdated);
+    wait_until_ready(&format!("{}:7281", hosts[0]));
+    let refusal = refused(&["import", "follow", "etcd", "--finish", &endpoints, "--config", text(&outdated)]);
+    assert!(refusal.contains("--fewer-members"), "{refusal}");
+    drop(alone);
+
+    // The guide takes the list from `etcdctl member list`.
+    let configs = [0, 1, 2].map(|place| translate(place, 3));
+    let own = ["--config", text(&configs[0])];
+    well(&[&["import", "check", "etcd", &endpoints, "--accept-unchecked"], &own[..]].concat());
+    let _members = configs.each_ref().map(|config| serve(config));
+    hosts.iter().for_each(|host| wait_until_ready(&format!("{host}:7281")));
+    well(&[&["import", "follow", "etcd", "--finish", "--skip-unreachable", &endpoints], &own[..]].concat());
+    drop(old);
+    well(&[&["import", "open", "etcd"], &own[..]].concat());
+    for client in &clients {
+        assert_eq!(wait_until("the old address", || etcdctl(client, &["get", "key"], "")), "key\nvalue\n");
+    }
+    assert_eq!(etcdctl(&clients[0], &["member", "list"], "").unwrap().lines().count(), 3);
+}
+
+#[test]
 fn a_member_at_its_listen_address_is_known_by_the_certificate_for_its_listed_one() {
+    let _turn = take_machines();
     let folder = tempfile::tempdir().unwrap();
     certificates(folder.path(), &[]).unwrap();
     let [peer, etcd, listed] = free_addresses();

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::eureka::server::RealServer;
 use conclave_e2e::statistics::with_commas;
 use conclave_e2e::zookeeper::server::Purpose;
 
 use super::rounds::medians;
 use crate::command_line::{numbers, say};
-use crate::eureka_server::RealServer;
 use load::{Figures, Load};
 use side::{CLIENTS, Side};
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use conclave_e2e::certificates::certificates;
 use conclave_e2e::ensemble::Ensemble;
+use conclave_e2e::eureka::server::{PROMPT, STANDALONE};
 use conclave_e2e::eureka::source;
 use conclave_e2e::process::{Process, output_of, run};
 use conclave_e2e::relay::Relay;
@@ -18,7 +19,6 @@ use test_kit::Wait;
 
 use super::server::{PASSWORD, USER};
 use crate::clients::java::Java;
-use crate::eureka_server::{PROMPT, STANDALONE};
 
 const APPLICATIONS: usize = 20;
 

@@ -5,12 +5,11 @@ use std::process::Command;
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-use conclave_e2e::eureka::registration;
+use conclave_e2e::eureka::{registration, server as eureka_server};
 use conclave_e2e::java::QUICK_START;
 use serde_json::Value;
 
 use super::fleet::{Fleet, Http, PACE, Provider, Registry, WITHDRAWN, members_from};
-use crate::eureka_server;
 use crate::faults::lab::Lab;
 use crate::faults::network::{CLIENTS, Cut, Host, MEMBERS};
 use crate::faults::scenario::Scenario;

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::eureka::http::Client;
+use conclave_e2e::eureka::server::RealServer;
 use conclave_e2e::zookeeper::server::Purpose;
 
 use crate::command_line::{numbers, say};
-use crate::eureka_server::RealServer;
 use answer::Difference;
 use request::{Case, Format, Request};
 

@@ -1,18 +1,19 @@
-//! The real Eureka server of Spring Cloud Netflix, from the class path `CONCLAVE_EUREKA_SERVER`, on a port of its own.
+//! The real Eureka server of Spring Cloud Netflix, on a port of its own.
 
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
-use conclave_e2e::eureka::http::Client;
-use conclave_e2e::java::compile_classes;
-use conclave_e2e::process::Process;
-use conclave_e2e::zookeeper::server::Purpose;
 use tempfile::TempDir;
 
+use super::http::Client;
+use crate::java::compile_classes;
+use crate::process::Process;
+use crate::zookeeper::server::Purpose;
+
 /// The server has no peers, and does not look up its own name or address.
-pub(crate) const STANDALONE: [&str; 6] = [
+pub const STANDALONE: [&str; 6] = [
     "--server.address=127.0.0.1",
     "--eureka.client.register-with-eureka=false",
     "--eureka.client.fetch-registry=false",
@@ -22,26 +23,28 @@ pub(crate) const STANDALONE: [&str; 6] = [
 ];
 
 /// Each change is in the next answer, and leases end on time.
-pub(crate) const PROMPT: [&str; 3] = [
+pub const PROMPT: [&str; 3] = [
     "--eureka.server.use-read-only-response-cache=false",
     "--eureka.server.enable-self-preservation=false",
     "--eureka.server.eviction-interval-timer-in-ms=1000",
 ];
 
 /// Compiles the class `trial.Server` into a folder, and returns its class path.
-pub(crate) fn compile(folder: &Path) -> anyhow::Result<String> {
-    let jars = std::env::var("CONCLAVE_EUREKA_SERVER");
-    let jars = jars.context("CONCLAVE_EUREKA_SERVER is not set: cargo xtask sets it")?;
+///
+/// # Errors
+/// Fails if the server is not installed.
+pub fn compile(folder: &Path) -> anyhow::Result<String> {
+    let jars = crate::chosen_tool("CONCLAVE_EUREKA_SERVER", "eureka-server/jars/*").display().to_string();
     // Java can also start from the source, but the compiler would then count as the server's memory.
-    compile_classes(&jars, folder, &[conclave_e2e::eureka::source("Server.java")])?;
+    compile_classes(&jars, folder, &[super::source("Server.java")])?;
     Ok(format!("{}:{jars}", folder.display()))
 }
 
 /// A real server. Stopped when dropped.
-pub(crate) struct RealServer {
+pub struct RealServer {
     process: Process,
     /// Where it serves, as `host:port`.
-    pub(crate) address: String,
+    pub address: String,
     _folder: TempDir,
 }
 
@@ -50,7 +53,7 @@ impl RealServer {
     ///
     /// # Errors
     /// Fails if the server is not installed, or does not serve in time.
-    pub(crate) fn start(purpose: Purpose) -> anyhow::Result<RealServer> {
+    pub fn start(purpose: Purpose) -> anyhow::Result<RealServer> {
         RealServer::start_with(purpose, &[])
     }
 
@@ -58,7 +61,7 @@ impl RealServer {
     ///
     /// # Errors
     /// Fails if the server is not installed, or does not serve in time.
-    pub(crate) fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
+    pub fn start_with(purpose: Purpose, further: &[String]) -> anyhow::Result<RealServer> {
         let folder = tempfile::tempdir()?;
         let address = test_kit::free_address();
         let class_path = compile(folder.path())?;
@@ -85,7 +88,7 @@ impl RealServer {
 
     /// The ID of its process.
     #[must_use]
-    pub(crate) fn process(&self) -> u32 {
+    pub fn process(&self) -> u32 {
         self.process.number()
     }
 }
