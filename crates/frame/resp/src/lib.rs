@@ -41,7 +41,7 @@ pub use server::{
     Answer, Client, ClientInfo, CommandInfo, Counts, Departure, Mode, REDIS_VERSION, Server, ServerOptions, Service,
     is_connection_command, select_sections,
 };
-pub use value::{Value, Version};
+pub use value::{OverLimit, Value, Version};
 pub use write::write_command;
 
 pub use crate::settings::PortSettings;

@@ -120,6 +120,11 @@ fn take_value(input: &mut &[u8], depth: usize) -> Result<Value, ProtocolError> {
     Ok(match (kind, content) {
         (b'+', _) => Value::Simple(text(content)),
         (b'-', _) => Value::Error(text(content)),
+        // Only the leader sends this: see `Value::to_reply`.
+        (b'|', _) => match take_line(input)? {
+            (b'-', error) => Value::over_limit(text(content), text(error)),
+            _ => return Err(invalid()),
+        },
         (b':', _) => Value::Integer(parse_integer(content).ok_or_else(invalid)?),
         (b'_', b"") | (b'$', b"-1") => Value::Null,
         (b'*', b"-1") => Value::NullArray,

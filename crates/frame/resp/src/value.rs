@@ -30,6 +30,8 @@ pub enum Value {
     Simple(String),
     /// An error that begins with its code, such as `ERR`. The writer replaces line breaks by spaces.
     Error(String),
+    /// An error that a limit has caused. Clients get it as any other error, and the status counts it.
+    OverLimit(Box<OverLimit>),
     /// A whole number.
     Integer(i64),
     /// Any bytes.
@@ -54,7 +56,31 @@ pub enum Value {
     Verbatim(Bytes),
 }
 
+/// A refusal by a limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OverLimit {
+    /// The configuration key, or a phrase for a fixed limit. It never holds a client's text.
+    pub limit: String,
+    /// The text for the client, which begins with its code.
+    pub error: String,
+}
+
 impl Value {
+    /// A refusal by the limit with this configuration key.
+    pub fn over_limit(limit: impl Into<String>, error: impl Into<String>) -> Value {
+        Value::OverLimit(Box::new(OverLimit { limit: limit.into(), error: error.into() }))
+    }
+
+    /// A refusal by a limit that has no configuration key.
+    pub fn over_fixed_limit(error: impl Into<String>) -> Value {
+        Value::over_limit("a fixed limit that the error names", error)
+    }
+
+    /// A refusal because the memory for clients is used up.
+    pub fn out_of_memory(cause: impl std::fmt::Display) -> Value {
+        Value::over_limit("limits.client_memory_bytes", format!("ERR {cause}"))
+    }
+
     /// The status `OK`.
     #[must_use]
     pub fn ok() -> Value {
@@ -123,7 +149,11 @@ impl Value {
     /// The text of an error.
     #[must_use]
     pub fn as_error(&self) -> Option<&str> {
-        if let Value::Error(text) = self { Some(text) } else { None }
+        match self {
+            Value::Error(text) => Some(text),
+            Value::OverLimit(refusal) => Some(&refusal.error),
+            _ => None,
+        }
     }
 
     /// Whether it is an error.

@@ -24,10 +24,21 @@ impl Value {
         put(self, if version == Version::Resp2 { Form::Resp2 } else { Form::Resp3 }, output);
     }
 
-    /// The bytes for [`Value::from_bytes`], which keep every type. The leader replies with them.
+    /// The bytes for [`Value::from_bytes`], which keep every type. A refusal by a limit becomes a plain error.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut output = Vec::new();
+        put(self, Form::Lossless, &mut output);
+        output.into()
+    }
+
+    /// The same for the leader's reply. If all members can read that, a line with the limit stands before a refusal.
+    #[must_use]
+    pub fn to_reply(&self, names_limit: bool) -> Bytes {
+        let mut output = Vec::new();
+        if names_limit && let Value::OverLimit(refusal) = self {
+            put_line(b'|', &refusal.limit, &mut output);
+        }
         put(self, Form::Lossless, &mut output);
         output.into()
     }
@@ -46,6 +57,7 @@ fn put(value: &Value, form: Form, output: &mut Vec<u8>) {
     match value {
         Value::Simple(text) => put_line(b'+', text, output),
         Value::Error(text) => put_line(b'-', text, output),
+        Value::OverLimit(refusal) => put_line(b'-', &refusal.error, output),
         Value::Integer(number) => put_head(':', number, output),
         Value::Bulk(bytes) => put_bulk('$', b"", bytes, output),
         Value::Null if is_old => put_head('$', -1, output),

@@ -36,7 +36,7 @@ impl SampleClient for Client {
 
     fn receive(&mut self, input: &mut Vec<u8>, _: &mut Vec<u8>) -> Option<SampleAnswer> {
         Some(match resp::sample::receive(input)? {
-            Value::Error(_) => SampleAnswer::Refused,
+            Value::Error(_) | Value::OverLimit(_) => SampleAnswer::Refused,
             Value::Null => SampleAnswer::Missing,
             _ => SampleAnswer::Done,
         })

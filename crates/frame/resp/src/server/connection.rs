@@ -126,14 +126,9 @@ impl<S: Service> Link<'_, S> {
         })
     }
 
-    /// Notes the limit that a reply names. An error has a number in place of the key if its limit is fixed.
     fn note_limit(&self, reply: &Value) {
-        let Value::Error(error) = reply else { return };
-        match error.split_once("the limit is ") {
-            Some((_, limit)) if limit.starts_with(|first: char| first.is_ascii_digit()) => {
-                self.client.member.note_limit("a fixed limit that the error names");
-            }
-            _ => self.client.member.note_limit_in(error, S::LIMITS),
+        if let Value::OverLimit(refusal) = reply {
+            self.client.member.note_limit(&refusal.limit);
         }
     }
 

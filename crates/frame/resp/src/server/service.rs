@@ -116,9 +116,6 @@ pub trait Service: Send + Sync + 'static {
     /// Whether `PUBSUB` goes to [`Service::execute`]. Otherwise it shows the subscriptions of this member.
     const ANSWERS_PUBSUB: bool = false;
 
-    /// The keys of the limits that its errors name, for [`node::Handle::note_limit_in`].
-    const LIMITS: &'static [&'static str] = &[];
-
     /// The error for `PING` and for new subscriptions, while this member cannot serve.
     fn outage(&self) -> Option<Value> {
         None

@@ -44,26 +44,24 @@ impl<'a> Subscriber<'a> {
         self.names[kind as usize].len()
     }
 
-    /// The error names the limit.
-    fn add(&mut self, kind: Kind, name: &[u8], share: &Share) -> Result<(), String> {
+    /// The error is the reply.
+    fn add(&mut self, kind: Kind, name: &[u8], share: &Share) -> Result<(), Value> {
         if self.names[kind as usize].contains_key(name) {
             return Ok(());
         }
         let section = self.server.options.name;
         let settings = &self.server.options.settings;
+        let too_many = |things: &str, key: &str, limit: usize| {
+            let key = format!("{section}.{key}");
+            Value::over_limit(&key, format!("ERR too many {things}: the limit is {key} = {limit}"))
+        };
         if self.count() >= settings.subscriptions {
-            return Err(format!(
-                "too many subscriptions: the limit is {section}.subscriptions = {}",
-                settings.subscriptions
-            ));
+            return Err(too_many("subscriptions", "subscriptions", settings.subscriptions));
         }
-        let charge = share.try_reserve(SUBSCRIPTION_BYTES + name.len()).map_err(|reason| reason.to_string())?;
+        let charge = share.try_reserve(SUBSCRIPTION_BYTES + name.len()).map_err(Value::out_of_memory)?;
         let name = Bytes::copy_from_slice(name);
         if !lock(&self.server.subscriptions).add(kind, &name, (self.id, &self.inbox), settings.pattern_bytes) {
-            return Err(format!(
-                "too many patterns: the limit is {section}.pattern_bytes = {}",
-                settings.pattern_bytes
-            ));
+            return Err(too_many("patterns", "pattern_bytes", settings.pattern_bytes));
         }
         self.names[kind as usize].insert(name, charge);
         Ok(())
@@ -98,7 +96,7 @@ impl<S: Service> Link<'_, S> {
         for name in names {
             let before = self.subscriber.count();
             if let Err(refusal) = self.subscriber.add(kind, name, self.client.member.share()) {
-                return Ok(Some(Value::Error(format!("ERR {refusal}"))));
+                return Ok(Some(refusal));
             }
             self.note_subscriptions(before);
             self.confirm(verb, Value::Bulk(name.clone())).await?;
@@ -179,7 +177,7 @@ impl Server {
         let name = lower_case(subcommand);
         match (name.as_str(), arguments) {
             ("channels", [pattern]) if pattern.len() > SEARCH_BYTES => {
-                Value::Error(format!("ERR the pattern is too long: the limit is {SEARCH_BYTES} bytes"))
+                Value::over_fixed_limit(format!("ERR the pattern is too long: the limit is {SEARCH_BYTES} bytes"))
             }
             ("channels", [] | [_]) => {
                 let mut channels: Vec<Bytes> = lock(&self.subscriptions).channels.keys().cloned().collect();

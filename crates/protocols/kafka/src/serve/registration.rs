@@ -30,13 +30,19 @@ pub(super) fn explain_refusal(
     match ResponseError::try_from_code(response.error_code) {
         None => info!(broker, host, epoch = response.broker_epoch, "broker registered"),
         Some(error) => {
-            let cause = cause(Tables(&shared.member.view()), &shared.settings.rules, request, error);
-            if cause.starts_with(LIMIT_KEY) {
+            let view = shared.member.view();
+            let rules = &shared.settings.rules;
+            if is_over_limit(Tables(&view), rules, request, error) {
                 member.note_limit(LIMIT_KEY);
             }
+            let cause = cause(Tables(&view), rules, request, error);
             warn!(broker, host, code = response.error_code, "broker refused: {cause}");
         }
     }
+}
+
+fn is_over_limit(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest, error: ResponseError) -> bool {
+    error == ResponseError::InvalidRegistration && !has_room_for(tables.brokers().iter(), request, rules)
 }
 
 fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest, error: ResponseError) -> String {
@@ -65,7 +71,7 @@ fn cause(tables: Tables<'_>, rules: &Rules, request: &BrokerRegistrationRequest,
         ResponseError::DuplicateBrokerRegistration => {
             "a broker with this ID is alive. After a crash, the session ends by kafka.session_timeout".to_owned()
         }
-        ResponseError::InvalidRegistration if !has_room_for(tables.brokers().iter(), request, rules) => {
+        _ if is_over_limit(tables, rules, request, error) => {
             let limit = rules.registration_bytes.unwrap_or_default();
             format!("{LIMIT_KEY} = {limit} exceeded. Unregister former brokers, or raise it")
         }

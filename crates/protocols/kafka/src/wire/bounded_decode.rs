@@ -21,8 +21,14 @@ const FACTOR: usize = 20;
 /// The most elements of one array, and the most bytes of one text: the first reading cannot tell the two apart.
 const ELEMENTS: usize = 100_000;
 
-/// The start of the error for a message beyond these limits.
-pub(super) const TOO_MANY: &str = "too many elements";
+/// The error for a message beyond these limits.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TooManyElements {
+    #[error("too many elements: {length} bytes decode to more than {limit} bytes")]
+    InMessage { length: usize, limit: usize },
+    #[error("too many elements: the limit is {longest} for an array or a text")]
+    InField { longest: usize },
+}
 
 /// The longest header: a client ID has at most 32 KiB.
 const HEADER_BYTES: usize = 64 << 10;
@@ -51,8 +57,8 @@ fn probe<T: Decodable>(bytes: &Bytes, version: i16, longest: usize, is_flexible:
     };
     let read = T::decode(&mut probe, version).map(drop);
     let length = bytes.len();
-    anyhow::ensure!(probe.weight <= limit, "{TOO_MANY}: {length} bytes decode to more than {limit} bytes");
-    anyhow::ensure!(probe.fields_left > 0, "{TOO_MANY}: the limit is {longest} for an array or a text");
+    anyhow::ensure!(probe.weight <= limit, TooManyElements::InMessage { length, limit });
+    anyhow::ensure!(probe.fields_left > 0, TooManyElements::InField { longest });
     read
 }
 

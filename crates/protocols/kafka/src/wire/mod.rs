@@ -43,7 +43,12 @@ pub(crate) enum FrameError {
 impl FrameError {
     /// The limit that has refused the request, if one has.
     pub(crate) fn limit(&self) -> Option<&'static str> {
-        self.to_string().contains(bounded_decode::TOO_MANY).then_some("the fixed limit on the elements of a request")
+        match self {
+            FrameError::Invalid(error) if error.is::<bounded_decode::TooManyElements>() => {
+                Some("the fixed limit on the elements of a request")
+            }
+            _ => None,
+        }
     }
 }
 

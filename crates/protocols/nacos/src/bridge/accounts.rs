@@ -63,7 +63,7 @@ impl Login {
         if self.is_refused {
             let cause =
                 "its password has changed, so the next leader cannot log in. Repeat the start command with the new one";
-            findings.refused.insert("the user of the bridge".to_owned(), cause.to_owned());
+            findings.refuse("the user of the bridge".to_owned(), cause);
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ async fn read(run: &Run, findings: &mut Findings) -> Result<Option<convert::Acco
     let source = if demands_login { run.quick.accounts().await? } else { None };
     if source.is_none() && !marked(&run.shared.member.view(), ACCOUNTS).is_empty() {
         let cause = "the old servers demand no login or list no users any more, so the copies keep their rights";
-        findings.refused.insert("accounts".to_owned(), cause.to_owned());
+        findings.refuse("accounts".to_owned(), cause);
     }
     let Some(source) = source else { return Ok(None) };
     if has_empty_database(run, &source).await? {
@@ -195,7 +195,7 @@ fn account_changes(state: &State, mut found: convert::Accounts, findings: &mut F
                 !found.roles.contains_key(role) && !missing.contains(&key) && state.get(ACCOUNTS, &key).is_some();
             if is_own {
                 let cause = "only the members give it permissions, so copied users do not get it: use another name";
-                findings.refused.insert(subject(&key), cause.to_owned());
+                findings.refuse(subject(&key), cause);
             }
             !is_own
         });
@@ -221,7 +221,7 @@ fn successor(state: &State, found: &convert::Accounts, findings: &mut Findings) 
     let password = if user.is_some() { format!("the password of {name:?}") } else { "its last password".to_owned() };
     let cause =
         format!("it is no administrator of the old servers any more. The members need it, and it has {password}");
-    findings.refused.insert(format!("user/{ADMINISTRATOR}"), cause);
+    findings.refuse(format!("user/{ADMINISTRATOR}"), cause);
     let secrets = user?.secrets.clone();
     (secrets.password_hash != present.secrets.password_hash).then(|| User { secrets, roles: present.roles.clone() })
 }
@@ -243,7 +243,7 @@ fn lock_after_mass_loss(
     }
     let cause =
         format!("the old servers lack {} of {copied} users: they are locked, and --finish deletes them", users.len());
-    findings.refused.insert("accounts".to_owned(), cause);
+    findings.refuse("accounts".to_owned(), cause);
     for (_, user) in &mut users {
         NO_PASSWORD.clone_into(&mut user.secrets.password_hash);
         user.roles.clear();

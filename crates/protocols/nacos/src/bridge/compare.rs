@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::pages::WAYS_OUT;
 use super::watch::Watch;
 use super::{PAUSE, Run, Side, accounts, configs, namespaces, old_services, services};
-use crate::migration::client::Failure;
+use crate::migration::client::{Failure, RefusalKind};
 use crate::migration::convert::{Findings, WriteLimits, keep_refusal};
 use crate::prepare::moving::Change;
 use crate::tables::bridge::Compared;
@@ -37,10 +37,6 @@ impl Comparison {
         self.differences.insert(subject.to_owned(), how.to_owned());
     }
 
-    pub(super) fn leaves_out(&mut self, subject: &str, cause: &str) {
-        self.findings.refused.insert(subject.to_owned(), cause.to_owned());
-    }
-
     pub(super) fn only_here(&mut self, subject: &str) {
         self.own.insert(subject.to_owned());
     }
@@ -61,13 +57,8 @@ impl Comparison {
     fn add_refusals(&mut self, findings: &Findings) {
         for (subject, cause) in &findings.refused {
             self.differences.remove(subject);
-            self.leaves_out(subject, cause);
+            self.findings.refuse(subject.clone(), cause.clone());
         }
-    }
-
-    /// Whether an item is left out for an error that may pass, such as one of the old servers' database.
-    fn has_failed_reads(&self) -> bool {
-        self.findings.refused.values().any(|cause| cause.contains(": status ") && !cause.contains(": status 400"))
     }
 
     fn obstacle(&self, skips_refused: bool) -> Option<&'static str> {
@@ -154,7 +145,7 @@ async fn find_obstacle(
     for findings in run.lock_health().iter().filter_map(|health| health.refusals.as_ref()) {
         comparison.add_refusals(findings);
     }
-    if comparison.has_failed_reads() && !is_last_attempt {
+    if comparison.findings.has(RefusalKind::ServerError) && !is_last_attempt {
         return Ok(Some(DIFFERENT));
     }
     let lines = comparison.lines(LINES_BYTES.min(WriteLimits::of(run.shared.member.limits()).room_bytes() / 2));
@@ -185,7 +176,7 @@ mod tests {
         comparison.differs("a", "the members lack it");
         assert_eq!(comparison.obstacle(true), Some(DIFFERENT));
         let mut findings = Findings::default();
-        findings.refused.insert("a".to_owned(), "too large".to_owned());
+        findings.refuse("a".to_owned(), "too large");
         comparison.add_refusals(&findings);
         assert_eq!([false, true].map(|skips| comparison.obstacle(skips).is_some()), [true, false]);
         assert_eq!(comparison.lines(LINES_BYTES)[2..], ["left out: \"a\": too large", "only at the members: \"own\""]);
@@ -195,7 +186,7 @@ mod tests {
     fn a_comparison_names_thousands_of_items_and_counts_those_beyond_its_limit() {
         let mut comparison = Comparison::default();
         for number in 1000..3000 {
-            comparison.leaves_out(&number.to_string(), "no");
+            comparison.findings.refuse(number.to_string(), "no");
         }
         assert_eq!(comparison.lines(LINES_BYTES).len(), 2002);
         assert_eq!(comparison.lines(200).last().unwrap(), "1990 more lines are omitted");

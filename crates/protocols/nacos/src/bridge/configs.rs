@@ -47,7 +47,7 @@ pub(super) async fn all_variants(run: &Run, key: &ConfigKey, findings: &mut Find
 
 fn checked(run: &Run, key: &ConfigKey, variant: &Variant, found: answers::Config) -> Result<Config, Failure> {
     let config = convert::config(key, variant, found, &run.shared.settings.config)?;
-    WriteLimits::of(run.shared.member.limits()).check(&config)?;
+    WriteLimits::of(run.shared.member.limits()).check(&config).map_err(Failure::Refused)?;
     Ok(config)
 }
 

@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::{QUICK_TIMEOUT, check_ensemble, connect};
 use crate::command::{Kind, Policy, Publish, Remove, Write};
 use crate::error::Error;
-use crate::migration::client::Failure;
+use crate::migration::client::{Failure, RefusalKind};
 use crate::migration::source::{Source, Verb};
 use crate::prepare::moving::Change;
 use crate::serve::Shared;
@@ -143,7 +143,7 @@ fn changed() -> Error {
 
 fn failed(failure: Failure) -> Error {
     match failure {
-        Failure::Refused(cause) if cause.contains("Cas publish fail") => changed(),
+        Failure::Refused(cause) if cause.kind == RefusalKind::Changed => changed(),
         Failure::Refused(cause) => {
             Error::Invalid(format!("the old servers own the configurations, and refuse: {cause}"))
         }

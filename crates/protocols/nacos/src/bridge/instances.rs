@@ -17,7 +17,7 @@ use super::plan::{Endpoint, Here, LINGER_MILLISECONDS, Life, ORIGIN, Old, Plan, 
 use super::writes::{Batch, Writes};
 use super::{Run, Side, keep_refusal, services};
 use crate::migration::answers::Overview;
-use crate::migration::client::Failure;
+use crate::migration::client::{Failure, Refusal, RefusalKind};
 use crate::migration::convert::{self, CLIENT, Findings, instance_subject};
 use crate::tables::namespaces::stored_id;
 use crate::tables::{NAMESPACES, bridge};
@@ -56,7 +56,7 @@ struct Followed {
     sweep_time: u64,
     /// The time at which an examination is due that was postponed or has not succeeded.
     retry_time: Option<u64>,
-    refusal: Option<String>,
+    refusal: Option<Refusal>,
     /// Whether each examined instance is ephemeral.
     kinds: BTreeMap<Endpoint, bool>,
     writes: Writes,
@@ -315,7 +315,11 @@ impl Followed {
         if is_due {
             self.examine(run, name, turn).await?;
         }
-        let Overview { instances, is_nacos, .. } = overview.unwrap_or_default();
+        let Overview { mut instances, is_nacos, .. } = overview.unwrap_or_default();
+        // No application can register under a name that the old servers refuse, so these instances hold up no move.
+        if self.refusal.as_ref().is_some_and(|refusal| refusal.kind == RefusalKind::IllegalName) {
+            instances.clear();
+        }
         let is_persistent = registry::service(&shared.member.view(), name).is_some_and(|service| service.persistent);
         let mut old = Vec::new();
         for host in instances {
@@ -354,7 +358,7 @@ impl Followed {
     fn report(&self, name: &ServiceName, findings: &mut Findings) -> Result<(), Failure> {
         findings.refused.extend(self.writes.refused.clone());
         for (address, cause) in self.plan.refusals() {
-            findings.refused.insert(instance_subject(name, &address.ip, address.port), cause.to_owned());
+            findings.refuse(instance_subject(name, &address.ip, address.port), cause);
         }
         self.writes.failure.clone().map_or(Ok(()), Err)
     }
@@ -414,7 +418,7 @@ pub(super) fn check_leader(run: &Run) -> Result<(), Failure> {
 }
 
 /// The cause of a refusal. Any other failure is passed on.
-pub(super) fn refusal<T>(outcome: Result<T, Failure>) -> Result<Option<String>, Failure> {
+pub(super) fn refusal<T>(outcome: Result<T, Failure>) -> Result<Option<Refusal>, Failure> {
     match outcome {
         Err(Failure::Refused(cause)) => Ok(Some(cause)),
         other => other.map(|_| None),

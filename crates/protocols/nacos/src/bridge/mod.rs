@@ -315,8 +315,8 @@ impl Run {
     async fn change(&self, change: Change) -> Result<(), Failure> {
         match self.submit(change.of(&self.bridge)).await? {
             Verdict::Done | Verdict::Changed | Verdict::Exists => Ok(()),
-            Verdict::TooLarge => Err(Failure::Refused("it does not fit into a row".to_owned())),
-            Verdict::TooMany => Err(Failure::Refused("too many variants: raise nacos.max_variants".to_owned())),
+            Verdict::TooLarge => Err(Failure::refused("it does not fit into a row")),
+            Verdict::TooMany => Err(Failure::refused("too many variants: raise nacos.max_variants")),
             Verdict::Absent | Verdict::Unknown => {
                 Err(Failure::Broken("the leader does not run this bridge".to_owned()))
             }
@@ -338,7 +338,7 @@ impl Run {
             Ok(_) => Ok(()),
             Err(registry::Error::Failed(failure)) => Err(of_members(&failure)),
             Err(registry::Error::Refused(Refusal::Unavailable(cause))) => Err(Failure::Broken(cause)),
-            Err(registry::Error::Refused(refusal)) => Err(Failure::Refused(refusal.to_string())),
+            Err(registry::Error::Refused(refusal)) => Err(Failure::refused(refusal.to_string())),
         }
     }
 
@@ -349,7 +349,7 @@ impl Run {
 
 fn of_members(failure: &node::Failure) -> Failure {
     match failure.reason() {
-        Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => Failure::Refused(failure.to_string()),
+        Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => Failure::refused(failure.to_string()),
         _ => Failure::Broken(failure.to_string()),
     }
 }

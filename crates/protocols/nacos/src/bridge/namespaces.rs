@@ -43,7 +43,7 @@ pub(super) async fn copy(run: &Run, listed: Vec<Namespace>, findings: &mut Findi
     if is_mass_loss(missing.len(), copied) {
         let cause =
             format!("the old servers lack {} of {copied}, which stay: delete them at the members", missing.len());
-        findings.refused.insert("namespaces".to_owned(), cause);
+        findings.refuse("namespaces".to_owned(), cause);
         return Ok(());
     }
     if !missing.is_empty() {
@@ -66,7 +66,7 @@ async fn put(run: &Run, source: Namespace) -> Result<(), Failure> {
         None => Kind::CreateNamespace(put),
     };
     if run.submit(command).await? == Verdict::TooMany {
-        return Err(Failure::Refused("too many namespaces: raise nacos.max_namespaces".to_owned()));
+        return Err(Failure::refused("too many namespaces: raise nacos.max_namespaces"));
     }
     Ok(())
 }

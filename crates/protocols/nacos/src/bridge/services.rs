@@ -162,7 +162,7 @@ fn of_deleted_services(
             "the old servers lack {} of {copied} services, which stay: delete them at the members",
             deleted.len()
         );
-        findings.refused.extend(deleted.drain(..).map(|(name, _)| (service_subject(&name), cause.clone())));
+        findings.refused.extend(deleted.drain(..).map(|(name, _)| (service_subject(&name), cause.as_str().into())));
     }
     deleted
 }

@@ -14,7 +14,7 @@ use super::data::{CONCURRENT, Job, Round, is_mass_loss, together};
 use super::probes::{BetaProbe, other_details};
 use super::{PAUSE, Run, accounts, configs, keep_refusal};
 use crate::migration::answers::ListedConfig;
-use crate::migration::client::Failure;
+use crate::migration::client::{Failure, Refusal};
 use crate::migration::convert::{Findings, keep_illegal, variant_subject};
 use crate::serve::config::check_key;
 use crate::serve::now_milliseconds;
@@ -56,7 +56,7 @@ struct Item {
     /// The rounds until the pass reads the content again.
     rest: usize,
     /// The refusal of the formal variant.
-    refusal: Option<String>,
+    refusal: Option<Refusal>,
     /// The refusals of the other variants.
     findings: Findings,
 }
@@ -146,7 +146,7 @@ impl Watch {
         if is_mass_loss(missing.len(), copied) {
             let cause =
                 format!("the old servers lack {} of {copied}, which stay: delete them at the members", missing.len());
-            round.findings.refused.insert("configurations".to_owned(), cause);
+            round.findings.refuse("configurations".to_owned(), cause);
             return Ok(());
         }
         if !missing.is_empty() {
@@ -319,7 +319,7 @@ impl Item {
         let found = match found {
             Some(found) => found,
             None if was_absent => {
-                return Err(Failure::Refused("the old servers list it, but do not show it".to_owned()));
+                return Err(Failure::refused("the old servers list it, but do not show it"));
             }
             // The next list decides: a removal must pass the check for a mass loss.
             None => return Ok(()),
@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn a_large_refused_content_is_read_again_only_after_a_change() {
         let mut item = Item { md5: Some(md5_of("large")), rest: 1, ..Item::default() };
-        item.note_copy(Err(Failure::Refused("too large".to_owned()))).unwrap();
+        item.note_copy(Err(Failure::refused("too large"))).unwrap();
         assert_eq!((item.rest, item.has_variants()), (usize::MAX, false));
         let mut watch = Watch::default();
         watch.items.insert(ConfigKey::new("dev", "G", "b"), item);

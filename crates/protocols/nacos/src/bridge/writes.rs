@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::Run;
 use super::instances::{ROUND_MAX, check_leader, now, refusal};
 use super::plan::{INTERVAL_MILLISECONDS, Old, Plan, SETTLE_MILLISECONDS};
-use crate::migration::client::Failure;
+use crate::migration::client::{Failure, Refusal};
 use crate::migration::convert::instance_subject;
 use crate::migration::source::Verb;
 
@@ -25,7 +25,7 @@ pub(super) struct Writes {
     /// It stays while the batch is repeated, so that the bridge counts as broken.
     pub(super) failure: Option<Failure>,
     /// The refusals of the last batch.
-    pub(super) refused: BTreeMap<String, String>,
+    pub(super) refused: BTreeMap<String, Refusal>,
 }
 
 /// The requests of a step, with its list and the plan from before it.
@@ -52,7 +52,7 @@ enum Outcome {
 enum Answer {
     Given {
         time: u64,
-        refusal: Option<String>,
+        refusal: Option<Refusal>,
     },
     /// An HTTP client that has just moved back has replaced its copy, but the list does not show that yet.
     Doubted {
@@ -124,7 +124,7 @@ impl Writes {
                     plan.repeat_end(&row.instance, row.is_ephemeral);
                 }
                 Answer::Given { time, refusal } => {
-                    plan.note_answer(time, *verb, &row.instance, refusal.clone());
+                    plan.note_answer(time, *verb, &row.instance, refusal.as_ref().map(Refusal::to_string));
                     let Some(cause) = refusal else { continue };
                     self.refused.insert(instance_subject(name, &address.ip, address.port), cause);
                     // A server answers 500 while the one that is responsible for the instance is down.

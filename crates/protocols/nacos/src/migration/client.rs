@@ -49,20 +49,71 @@ pub(crate) enum Failure {
     Broken(String),
     /// Only this item is refused.
     #[error("{0}")]
-    Refused(String),
+    Refused(Refusal),
+}
+
+/// The reason for which one item is left out.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct Refusal {
+    pub(crate) kind: RefusalKind,
+    pub(crate) text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RefusalKind {
+    /// The server's check of parameters refuses a name. Items from before that check can have such names.
+    IllegalName,
+    /// The content has changed since the MD5 of a compare-and-set.
+    Changed,
+    /// The server has an error that may pass, such as one of its database.
+    ServerError,
+    /// The item does not fit into `limits.request_bytes` or `limits.change_bytes` of the members.
+    TooLargeToWrite,
+    Other,
+}
+
+impl From<String> for Refusal {
+    fn from(text: String) -> Refusal {
+        Refusal { kind: RefusalKind::Other, text }
+    }
+}
+
+impl From<&str> for Refusal {
+    fn from(text: &str) -> Refusal {
+        text.to_owned().into()
+    }
+}
+
+impl From<crate::error::Error> for Refusal {
+    fn from(error: crate::error::Error) -> Refusal {
+        error.to_string().into()
+    }
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Refusal {
+        match failure {
+            Failure::Broken(text) => text.into(),
+            Failure::Refused(refusal) => refusal,
+        }
+    }
 }
 
 impl Failure {
-    /// Whether the server's check of parameters refuses a name. Items from before that check can have such names.
+    pub(crate) fn refused(refusal: impl Into<Refusal>) -> Failure {
+        Failure::Refused(refusal.into())
+    }
+
     pub(crate) fn is_illegal(&self) -> bool {
-        matches!(self, Failure::Refused(cause) if cause.ends_with(ILLEGAL))
+        matches!(self, Failure::Refused(Refusal { kind: RefusalKind::IllegalName, .. }))
     }
 }
 
 /// The checks of the serving side refuse one item.
 impl From<crate::error::Error> for Failure {
     fn from(error: crate::error::Error) -> Failure {
-        Failure::Refused(error.to_string())
+        Failure::refused(error)
     }
 }
 
@@ -129,20 +180,23 @@ impl Answer {
         }
         let text: String = String::from_utf8_lossy(&self.body).chars().take(QUOTED_CHARACTERS).collect();
         let message = format!("{}: status {}: {text:?}", self.request, self.status);
+        let refused = |kind, text| Failure::Refused(Refusal { kind, text });
         Err(match self.status.as_u16() {
             401 | 403 => Failure::Broken(message + ". Name an administrator with --username and --password-file"),
-            400 if text.contains("' is illegal") => Failure::Refused(format!("{message}. {ILLEGAL}")),
+            400 if text.contains("' is illegal") => refused(RefusalKind::IllegalName, format!("{message}. {ILLEGAL}")),
             410 => {
                 let advice = "Set nacos.core.api.compatibility.client.enabled=true in Nacos 3";
                 Failure::Broken(format!("{message}. {advice}, and repeat the command without --api"))
             }
             502..=504 => Failure::Broken(message),
-            _ => Failure::Refused(message),
+            _ if text.contains("Cas publish fail") => refused(RefusalKind::Changed, message),
+            400 => refused(RefusalKind::Other, message),
+            _ => refused(RefusalKind::ServerError, message),
         })
     }
 
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        let unexpected = |error| Failure::Refused(format!("{}: unexpected answer: {error:.200}", self.request));
+        let unexpected = |error| Failure::refused(format!("{}: unexpected answer: {error:.200}", self.request));
         serde_json::from_slice(self.body()?).map_err(|error| unexpected(error.to_string()))
     }
 }

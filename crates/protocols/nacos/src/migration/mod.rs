@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use frontend::{CommandError, Import, ImportResult, ProtocolCommand};
 
-use self::client::{Client, Failure};
+use self::client::{Client, Failure, RefusalKind};
 use self::convert::{Findings, WriteLimits, keep_illegal, keep_refusal};
 use self::rows::Rows;
 use self::source::{Api, Source};
@@ -114,7 +114,7 @@ fn import(arguments: &Arguments, import: Import) -> ImportResult {
     }
     let copied = runtime.block_on(copy(&old, arguments.api, rows, true));
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
-    if rows.findings.refused.values().any(|cause| cause.contains("limits.request_bytes")) {
+    if rows.findings.has(RefusalKind::TooLargeToWrite) {
         rows.note("if the members have a higher limits.request_bytes, name it with --request-bytes".to_owned());
     }
     if rows.demands_login && !has_administrator(&rows.state) {
@@ -156,7 +156,7 @@ async fn copy(old: &OldServers, api: Option<Api>, mut rows: Rows, with_history: 
                 // The server deletes a service a minute after its last instance.
                 Err(_) if source.services(namespace).await.is_ok_and(|names| !names.contains(&name)) => {}
                 Err(Failure::Refused(cause)) => {
-                    rows.findings.refused.insert(convert::service_subject(&name), cause);
+                    rows.findings.refuse(convert::service_subject(&name), cause);
                 }
                 Err(failure) => return Err(failure),
             }

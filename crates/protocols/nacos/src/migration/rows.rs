@@ -115,7 +115,8 @@ impl Rows {
         let actions =
             convert::service(name, source, &self.settings, &mut self.findings).map(convert::without_default_settings);
         for action in self.findings.take(&subject, actions).unwrap_or_default() {
-            self.findings.take(&subject, registry::decide(&mut self.state, self.time_milliseconds, action));
+            let decided = registry::decide(&mut self.state, self.time_milliseconds, action);
+            self.findings.take(&subject, decided.map_err(|refusal| refusal.to_string()));
         }
     }
 
@@ -145,7 +146,7 @@ impl Rows {
             Verdict::TooMany => format!("the limit is nacos.max_namespaces = {}", self.settings.config.max_namespaces),
             _ => "the server lists it twice".to_owned(),
         };
-        self.findings.refused.insert(subject.to_owned(), cause);
+        self.findings.refuse(subject.to_owned(), cause);
     }
 
     /// The numbers of the copied items, all refusals, and all remarks.

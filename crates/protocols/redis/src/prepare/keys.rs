@@ -51,8 +51,10 @@ pub(super) fn flushdb(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome
 
 fn advised(refusal: Refusal, advice: &str) -> Refusal {
     match refusal {
-        Refusal::Limit(line) => Refusal::Limit(format!("{line}. {advice}")),
-        Refusal::Error(_) => refusal,
+        Refusal::Limit(Value::OverLimit(over)) => {
+            Refusal::Limit(Value::over_limit(over.limit, format!("{}. {advice}", over.error)))
+        }
+        other => other,
     }
 }
 

@@ -81,9 +81,12 @@ impl Limits {
             return Ok(());
         }
         let until = if limit < self.elements(true) { " until `conclave upgrade finish`" } else { "" };
-        Err(Refusal::Limit(format!(
-            "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {limit}{until}. Nothing was changed"
-        )))
+        Err(Refusal::over_limit(
+            "max_elements",
+            format!(
+                "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {limit}{until}. Nothing was changed"
+            ),
+        ))
     }
 
     /// The written bytes that use up a request's work. The leader holds them in memory before it checks `limits.change_bytes`.
@@ -100,11 +103,14 @@ impl Limits {
     }
 
     pub(super) fn too_much_work(&self) -> Refusal {
-        Refusal::Limit(format!(
-            "ERR request reads or writes too much: the limit is redis.max_work = {}. Nothing was changed. Use fewer keys or \
+        Refusal::over_limit(
+            "max_work",
+            format!(
+                "ERR request reads or writes too much: the limit is redis.max_work = {}. Nothing was changed. Use fewer keys or \
              elements in one request",
-            self.max_work
-        ))
+                self.max_work
+            ),
+        )
     }
 }
 
@@ -112,9 +118,10 @@ fn check_bytes(what: &str, bytes: usize, key: &str, limit: usize) -> Outcome<()>
     if bytes <= limit {
         return Ok(());
     }
-    Err(Refusal::Limit(format!(
-        "ERR {what} too large: {bytes} bytes, the limit is redis.{key} = {limit}. Nothing was changed"
-    )))
+    Err(Refusal::over_limit(
+        key,
+        format!("ERR {what} too large: {bytes} bytes, the limit is redis.{key} = {limit}. Nothing was changed"),
+    ))
 }
 
 /// An array reply that stops growing at `redis.max_reply_bytes`.
@@ -144,6 +151,7 @@ impl Replies {
 fn reply_bytes(reply: &Value) -> usize {
     match reply {
         Value::Simple(text) | Value::Error(text) => text.len(),
+        Value::OverLimit(refusal) => refusal.error.len(),
         Value::Bulk(bytes) | Value::Verbatim(bytes) => bytes.len(),
         Value::Array(values) | Value::Set(values) | Value::Push(values) => {
             values.iter().map(|value| ELEMENT_BYTES + reply_bytes(value)).sum()

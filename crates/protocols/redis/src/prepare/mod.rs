@@ -27,7 +27,7 @@ use bytes::Bytes;
 use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use resp::Value;
-use state::{LeaseId, State, TableId, TableSpec, Transaction};
+use state::{Formats, LeaseId, State, TableId, TableSpec, Transaction};
 
 pub(crate) use self::dispatch::{Access, Known, classify, commands};
 use self::keyspace::{Reader, Writer};
@@ -53,8 +53,8 @@ pub(crate) struct Redis {
 enum Refusal {
     /// An error that Redis gives too. The command wrote nothing, and an `EXEC` or a `redis.pcall` goes on.
     Error(Value),
-    /// A limit is reached. The whole request is rolled back, and this line is its error.
-    Limit(String),
+    /// A limit is reached. The whole request is rolled back, and this is its error.
+    Limit(Value),
 }
 
 impl From<Value> for Refusal {
@@ -68,6 +68,11 @@ impl Refusal {
         Refusal::Error(Value::error(line))
     }
 
+    /// `name` is the key without its section.
+    fn over_limit(name: &str, line: String) -> Refusal {
+        Refusal::Limit(Value::over_limit(format!("redis.{name}"), line))
+    }
+
     fn syntax() -> Refusal {
         Refusal::Error(resp::errors::syntax())
     }
@@ -78,8 +83,7 @@ impl Refusal {
 
     fn into_reply(self) -> Value {
         match self {
-            Refusal::Error(error) => error,
-            Refusal::Limit(line) => Value::Error(line),
+            Refusal::Error(error) | Refusal::Limit(error) => error,
         }
     }
 }
@@ -114,7 +118,7 @@ impl Protocol for Redis {
             writer.roll_back();
             assert_eq!(writer.transaction.state().revision(), revision, "a request over a limit changes no key");
         }
-        outcome.unwrap_or_else(Refusal::into_reply).to_bytes()
+        outcome.unwrap_or_else(Refusal::into_reply).to_reply(transaction.state().formats() >= Formats::Seventh)
     }
 
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {

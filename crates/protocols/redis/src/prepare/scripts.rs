@@ -60,7 +60,7 @@ impl Calls<'_, '_, '_> {
 }
 
 impl Host for Calls<'_, '_, '_> {
-    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String> {
+    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, Value> {
         let own_work = Work::since(self.resumed).cost();
         self.own_work += own_work;
         self.writer.exempt_work += own_work;
@@ -68,7 +68,7 @@ impl Host for Calls<'_, '_, '_> {
         self.resumed = Work::so_far();
         match outcome {
             Ok(reply) | Err(Refusal::Error(reply)) => Ok(reply),
-            Err(Refusal::Limit(line)) => Err(line),
+            Err(Refusal::Limit(error)) => Err(error),
         }
     }
 }
@@ -134,7 +134,7 @@ fn load(writer: &mut Writer<'_, '_>, source: &[u8]) -> Outcome<String> {
     if writer.transaction.state().get(SCRIPTS, digest.as_bytes()).is_some() {
         return Ok(digest);
     }
-    script::check(source, writer.limits.of_scripts()).map_err(Refusal::error)?;
+    script::check(source, writer.limits.of_scripts()).map_err(Refusal::Error)?;
     writer.save();
     let transaction = &mut *writer.transaction;
     let mut order = transaction.state().prefix(SCRIPT_ORDER, &[]);

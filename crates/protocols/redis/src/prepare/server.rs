@@ -46,9 +46,9 @@ pub(super) fn database(state: &State, number: i64) -> Outcome<Database> {
     if database.is_enabled(state) {
         return Ok(database);
     }
-    Err(Refusal::Limit(format!(
+    Err(Refusal::Limit(Value::Error(format!(
         "ERR database {number} is not available yet: upgrade all members, and run `conclave upgrade finish`"
-    )))
+    ))))
 }
 
 /// The database that the argument of `SELECT` names, or the reply that refuses it.

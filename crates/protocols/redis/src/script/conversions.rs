@@ -24,6 +24,7 @@ pub(super) fn from_reply(heap: &mut Heap, reply: &Value) -> Result<lua::Value, E
     Ok(match reply {
         Value::Simple(status) => record(heap, "ok", status.as_bytes())?,
         Value::Error(error) => record(heap, "err", error.as_bytes())?,
+        Value::OverLimit(refusal) => record(heap, "err", refusal.error.as_bytes())?,
         Value::Integer(integer) => lua::Value::Number(*integer as f64),
         Value::Boolean(boolean) => lua::Value::Number(f64::from(u8::from(*boolean))),
         Value::Bulk(bytes) | Value::Verbatim(bytes) => heap.string(bytes)?,

@@ -50,6 +50,8 @@ pub(super) struct Globals<'a> {
     pub(super) keys: &'a [Bytes],
     pub(super) arguments: &'a [Bytes],
     pub(super) host: &'a mut dyn Host,
+    /// The error with which the host has ended the script.
+    pub(super) refusal: Option<resp::Value>,
 }
 
 impl lua::Host for Globals<'_> {
@@ -119,7 +121,11 @@ fn pcall(globals: &mut Globals<'_>, heap: &mut Heap, arguments: &[Value]) -> Ret
             None => return error(heap, "Lua redis lib command arguments must be strings or integers").map(Some),
         }
     }
-    let reply = globals.host.call(&words).map_err(Refusal::Host)?;
+    let reply = globals.host.call(&words).map_err(|error| {
+        let text = error.as_error().unwrap_or_default().to_owned();
+        globals.refusal = Some(error);
+        Refusal::Host(text)
+    })?;
     from_reply(heap, &reply).map(Some)
 }
 

@@ -23,7 +23,7 @@ const STEPS_PER_ROW: u64 = 32;
 pub(crate) trait Host {
     /// Runs one command. `arguments` begins with its name, in any case. The command's own error is an `Ok` with [`Value::Error`].
     /// An `Err` ends the script past every `pcall`, and [`run`] returns it. The call may unwind.
-    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String>;
+    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, Value>;
 }
 
 /// The budget of one run.
@@ -50,8 +50,9 @@ pub(crate) fn run(
     arguments: &[Bytes],
     limits: Limits,
     host: &mut dyn Host,
-) -> Result<Value, String> {
-    with_heap(source, limits, |heap| match lua::run(source, NAME, heap, &mut Globals { keys, arguments, host }) {
+) -> Result<Value, Value> {
+    let mut globals = Globals { keys, arguments, host, refusal: None };
+    let result = with_heap(source, limits, |heap| match lua::run(source, NAME, heap, &mut globals) {
         Ok(value) => conversions::to_reply(heap, value),
         Err(Failure::Syntax { message, line }) => Ok(Value::Error(syntax_error(&message, line))),
         Err(Failure::Raised { value, line }) => {
@@ -59,14 +60,15 @@ pub(crate) fn run(
             Ok(Value::Error(format!("{message} script: {}, on @{NAME}:{line}.", sha1_hex(source))))
         }
         Err(Failure::Refused(refusal)) => Err(refusal),
-    })
+    });
+    globals.refusal.map_or(result, Err)
 }
 
 /// Compiles a script and does not run it. An `Err` is the error for the client.
-pub(crate) fn check(source: &[u8], limits: Limits) -> Result<(), String> {
+pub(crate) fn check(source: &[u8], limits: Limits) -> Result<(), Value> {
     with_heap(source, limits, |heap| match lua::check(source, heap) {
         Ok(()) => Ok(Ok(())),
-        Err(Failure::Syntax { message, line }) => Ok(Err(syntax_error(&message, line))),
+        Err(Failure::Syntax { message, line }) => Ok(Err(Value::Error(syntax_error(&message, line)))),
         Err(Failure::Raised { .. }) => unreachable!("compiling runs nothing"),
         Err(Failure::Refused(refusal)) => Err(refusal),
     })?
@@ -79,11 +81,7 @@ pub(crate) fn sha1_hex(source: &[u8]) -> String {
     digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
-fn with_heap<T>(
-    source: &[u8],
-    limits: Limits,
-    work: impl FnOnce(&mut Heap) -> Result<T, Refusal>,
-) -> Result<T, String> {
+fn with_heap<T>(source: &[u8], limits: Limits, work: impl FnOnce(&mut Heap) -> Result<T, Refusal>) -> Result<T, Value> {
     let mut heap = Heap::new(lua::Limits { steps: limits.steps, memory_bytes: limits.memory_bytes });
     heap.report_steps(|steps| Work::add(steps / STEPS_PER_ROW));
     let result = if source.starts_with(b"#!") { Err(Refusal::Unsupported("a shebang line")) } else { work(&mut heap) };
@@ -95,15 +93,18 @@ fn syntax_error(message: &str, line: usize) -> String {
     format!("ERR Error compiling script (new function): {NAME}:{line}: {}", conversions::one_line(message.as_bytes()))
 }
 
-fn refusal_error(refusal: Refusal, limits: Limits) -> String {
-    let reason = match refusal {
-        Refusal::Host(error) => return error,
-        Refusal::Steps => format!("takes too many steps: the limit is redis.max_script_steps = {}", limits.steps),
-        Refusal::Memory => {
-            format!("takes too much memory: the limit is redis.max_script_memory_bytes = {}", limits.memory_bytes)
-        }
-        Refusal::Depth { of, limit } => format!("nests {of} too deeply: the limit is {limit} levels"),
-        Refusal::Unsupported(name) => format!("uses {name}, which Conclave does not support"),
+fn refusal_error(refusal: Refusal, limits: Limits) -> Value {
+    let line = |reason: &str| format!("ERR the script {reason}. Nothing was changed.");
+    let over = |key: &str, limit: u64, reason: &str| {
+        Value::over_limit(key, line(&format!("{reason}: the limit is {key} = {limit}")))
     };
-    format!("ERR the script {reason}. Nothing was changed.")
+    match refusal {
+        Refusal::Host(error) => Value::Error(error),
+        Refusal::Steps => over("redis.max_script_steps", limits.steps, "takes too many steps"),
+        Refusal::Memory => over("redis.max_script_memory_bytes", limits.memory_bytes, "takes too much memory"),
+        Refusal::Depth { of, limit } => {
+            Value::over_fixed_limit(line(&format!("nests {of} too deeply: the limit is {limit} levels")))
+        }
+        Refusal::Unsupported(name) => Value::Error(line(&format!("uses {name}, which Conclave does not support"))),
+    }
 }

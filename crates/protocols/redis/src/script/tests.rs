@@ -13,7 +13,7 @@ struct Commands {
 }
 
 impl Host for Commands {
-    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, String> {
+    fn call(&mut self, arguments: &[Bytes]) -> Result<Value, Value> {
         self.seen.push(arguments.to_vec());
         Ok(match &arguments[0].to_ascii_lowercase()[..] {
             b"ping" => Value::simple("PONG"),
@@ -24,7 +24,7 @@ impl Host for Commands {
             b"select" => Value::error("ERR DB index is out of range"),
             b"resp3" => Value::Array(vec![Value::fields([("a", "b")]), Value::Double(1.5), Value::NullArray]),
             b"unwind" => std::panic::resume_unwind(Box::new(OverBudget)),
-            _ => return Err("ERR over the quota".to_owned()),
+            _ => return Err(Value::error("ERR over the quota")),
         })
     }
 }
@@ -33,6 +33,7 @@ fn run_on(commands: &mut Commands, source: &str) -> Result<Value, String> {
     let keys = ["k1", "k2"].map(Bytes::from);
     let arguments = ["30000", "owner", "ECHO"].map(Bytes::from);
     run(source.as_bytes(), &keys, &arguments, Limits { steps: 200_000, ..Limits::DEFAULT }, commands)
+        .map_err(|error| error.as_error().unwrap().to_owned())
 }
 
 fn reply(source: &str) -> String {
@@ -50,6 +51,7 @@ fn show(value: &Value) -> String {
         Value::Integer(integer) => integer.to_string(),
         Value::Simple(status) => format!("+{status}"),
         Value::Error(error) => format!("-{error}"),
+        Value::OverLimit(refusal) => format!("-{}", refusal.error),
         Value::Bulk(bytes) => format!("\"{}\"", bytes.escape_ascii()),
         Value::Array(items) => format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(", ")),
         other => panic!("{other:?} is no reply of a script"),
@@ -135,5 +137,5 @@ fn the_leader_can_interrupt_a_script_that_calls_no_command() {
 fn a_check_compiles_and_runs_nothing() {
     assert_eq!(check(b"while true do end", Limits::DEFAULT), Ok(()));
     let expected = "ERR Error compiling script (new function): user_script:2: unfinished long string near '[[a b'";
-    assert_eq!(check(b"return [[a\nb", Limits::DEFAULT).unwrap_err(), expected);
+    assert_eq!(check(b"return [[a\nb", Limits::DEFAULT).unwrap_err().as_error(), Some(expected));
 }

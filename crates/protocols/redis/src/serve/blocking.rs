@@ -52,8 +52,11 @@ impl Shared {
             Err(refusal) => return refusal.into(),
         };
         if keys.len() > KEYS_MAX {
-            return Value::Error(format!("ERR too many keys to wait for: {}, the limit is {KEYS_MAX}", keys.len()))
-                .into();
+            return Value::over_fixed_limit(format!(
+                "ERR too many keys to wait for: {}, the limit is {KEYS_MAX}",
+                keys.len()
+            ))
+            .into();
         }
         let pop = Pop { shared: self, client, database, known, keys };
         match pop.at_once().await {
@@ -62,11 +65,12 @@ impl Shared {
         }
         let Some(ticket) = self.waiters.join(database, keys) else {
             let limit = self.settings.limits.max_waiters;
-            return Value::Error(format!("ERR too many clients wait: the limit is redis.max_waiters = {limit}")).into();
+            let error = format!("ERR too many clients wait: the limit is redis.max_waiters = {limit}");
+            return Value::over_limit("redis.max_waiters", error).into();
         };
         match client.member.share().try_reserve(keys.iter().map(|key| KEY_BYTES + 2 * key.len()).sum()) {
             Ok(_charge) => pop.wait(ticket, timeout).await,
-            Err(reason) => Value::Error(format!("ERR {reason}")).into(),
+            Err(reason) => Value::out_of_memory(reason).into(),
         }
     }
 }
@@ -153,7 +157,8 @@ impl Pop<'_> {
             // The last element took the key's TTL with it.
             let lost_ttl = deadline.filter(|_| self.database.get(&view, key).is_none()).map(|at| (at, view.revision()));
             match self.put_back(key, element, lost_ttl).await {
-                Ok((Value::Error(cause), _)) => {
+                Ok((reply, _)) if reply.is_error() => {
+                    let cause = reply.as_error().unwrap_or_default();
                     warn!("cannot return a popped element of a client that has left: {cause}");
                 }
                 Err(cause) => warn!("cannot return a popped element of a client that has left: {cause}"),

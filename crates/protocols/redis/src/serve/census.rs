@@ -125,7 +125,7 @@ fn sum<'a>(counts: impl Iterator<Item = &'a Value>) -> Value {
 }
 
 fn too_large() -> Value {
-    Value::Error(format!(
+    Value::over_fixed_limit(format!(
         "ERR too many channels: the limit is {QUESTION_BYTES_MAX} bytes for each member. Ask for fewer"
     ))
 }

@@ -42,22 +42,6 @@ pub(crate) struct Session {
 impl Service for Shared {
     type Session = Session;
 
-    const LIMITS: &'static [&'static str] = &[
-        "redis.max_key_bytes",
-        "redis.max_value_bytes",
-        "redis.max_elements",
-        "redis.max_waiters",
-        "redis.max_reply_bytes",
-        "redis.max_work",
-        "redis.max_script_bytes",
-        "redis.max_script_steps",
-        "redis.max_script_memory_bytes",
-        "redis.max_request_bytes",
-        "redis.subscriptions",
-        "redis.pattern_bytes",
-        "limits.client_memory_bytes",
-    ];
-
     const MODE: Mode = Mode::Standalone;
     const ANSWERS_PUBSUB: bool = true;
 
@@ -278,7 +262,7 @@ fn outcome_of(command: &str, reply: &Value) -> audit::Outcome {
     match reply {
         // A script keeps the writes before its error.
         Value::Error(_) if command.starts_with("eval") => audit::Outcome::Unknown,
-        Value::Error(_) => audit::Outcome::Failed,
+        Value::Error(_) | Value::OverLimit(_) => audit::Outcome::Failed,
         // `SET` with `GET` has the same reply for a new key as `SET` with `NX` has for an old one.
         Value::Null if command == "set" => audit::Outcome::Unknown,
         Value::Null | Value::NullArray if command == "exec" => audit::Outcome::Failed,

@@ -128,10 +128,10 @@ impl Transaction {
         if self.bytes + bytes > max_bytes {
             let refusal =
                 format!("ERR the transaction is too large: the limit is redis.max_request_bytes = {max_bytes}");
-            return Err(Value::Error(refusal));
+            return Err(Value::over_limit("redis.max_request_bytes", refusal));
         }
         let charge = share.try_reserve(COPIES * bytes + WORD_MEMORY_BYTES * words.len());
-        self.charges.push(charge.map_err(|reason| Value::Error(format!("ERR {reason}")))?);
+        self.charges.push(charge.map_err(Value::out_of_memory)?);
         self.bytes += bytes;
         Ok(())
     }

@@ -72,6 +72,7 @@ pub(crate) fn show(value: &Value) -> String {
     match value {
         Value::Simple(text) => text.clone(),
         Value::Error(text) => format!("-{text}"),
+        Value::OverLimit(refusal) => format!("-{}", refusal.error),
         Value::Integer(number) => number.to_string(),
         Value::Bulk(bytes) | Value::Verbatim(bytes) => format!("{:?}", String::from_utf8_lossy(bytes)),
         Value::Null | Value::NullArray => "nil".to_owned(),

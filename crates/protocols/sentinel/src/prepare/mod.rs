@@ -18,7 +18,7 @@ use frontend::Decision;
 use node::{Context, Protocol, ProtocolId, Step};
 use prost::Message as _;
 use resp::Value;
-use state::{LeaseId, TableSpec, Transaction};
+use state::{Formats, LeaseId, TableSpec, Transaction};
 
 use crate::command::{self, CHANGE_TAG, Command, Kind, QUOTA_TAGS};
 use crate::tables::{self, DECISIONS, EVENTS, Events, LAST_EVENTS, PROTOCOL, ReplicaSet, SERVERS, SETS, SPECS};
@@ -102,13 +102,15 @@ impl Protocol for Sentinel {
 
 impl Sentinel {
     fn decide(&self, writer: &mut Writer<'_, '_>, request: &[u8], cursor: &[u8]) -> Step {
-        let done = |reply: Value| Step::Done(reply.to_bytes());
         if request.len() > REQUEST_BYTES_MAX {
             let bytes = request.len();
-            return done(Value::error(format!("ERR the request has {bytes} bytes: the limit is {REQUEST_BYTES_MAX}")));
+            let error = format!("ERR the request has {bytes} bytes: the limit is {REQUEST_BYTES_MAX}");
+            return Step::Done(writer.reply(&Value::over_fixed_limit(error)));
         }
         let Ok(Command { kind: Some(kind), name }) = Command::decode(request) else {
-            return done(Value::error("ERR the leader does not know this request: it runs another version"));
+            return Step::Done(
+                Value::error("ERR the leader does not know this request: it runs another version").to_bytes(),
+            );
         };
         let decided = match kind {
             Kind::Monitor(monitor) => sets::monitor(writer, self.limits, &name, monitor),
@@ -119,7 +121,7 @@ impl Sentinel {
             Kind::Keep(server) => sets::keep(writer, &name, &server),
             Kind::Change(change) => sets::change(writer, &name, *change),
         };
-        done(decided.err().unwrap_or_else(Value::ok))
+        Step::Done(writer.reply(&decided.err().unwrap_or_else(Value::ok)))
     }
 }
 
@@ -131,6 +133,10 @@ struct Writer<'a, 'state> {
 }
 
 impl Writer<'_, '_> {
+    fn reply(&self, reply: &Value) -> Bytes {
+        reply.to_reply(self.transaction.state().formats() >= Formats::Seventh)
+    }
+
     /// Replaces the row `before` by `after`. `None` stands for no row.
     fn store(&mut self, name: &str, before: Option<&ReplicaSet>, after: Option<ReplicaSet>) {
         let keys = |set: Option<&ReplicaSet>| -> BTreeSet<Vec<u8>> {

@@ -41,7 +41,7 @@ pub(super) fn apply(options: &mut SetOptions, mut words: &[Bytes]) -> Result<Vec
     if words.is_empty() {
         return Ok(changes);
     }
-    Err(Value::error(format!("ERR too many options for SENTINEL SET: the limit is {OPTIONS_MAX}")))
+    Err(Value::over_fixed_limit(format!("ERR too many options for SENTINEL SET: the limit is {OPTIONS_MAX}")))
 }
 
 /// Applies an option with one value, and returns the value to show.
@@ -90,7 +90,9 @@ fn rename(options: &mut SetOptions, usual: &[u8], renamed: &[u8]) -> Result<Stri
         options.renamed_commands.insert(usual, renamed);
     }
     if options.renamed_commands.len() > RENAMED_COMMANDS_MAX {
-        return Err(Value::error(format!("ERR too many renamed commands: the limit is {RENAMED_COMMANDS_MAX}")));
+        return Err(Value::over_fixed_limit(format!(
+            "ERR too many renamed commands: the limit is {RENAMED_COMMANDS_MAX}"
+        )));
     }
     Ok(shown)
 }

@@ -66,9 +66,10 @@ pub(super) fn monitor(writer: &mut Writer<'_, '_>, limits: Limits, name: &[u8], 
     }
     if state.len(SETS) >= limits.sets {
         let limit = limits.sets;
-        return Err(Value::error(format!(
-            "ERR too many sets: the limit is sentinel.sets = {limit}. Remove a set, or raise the limit"
-        )));
+        return Err(Value::over_limit(
+            "sentinel.sets",
+            format!("ERR too many sets: the limit is sentinel.sets = {limit}. Remove a set, or raise the limit"),
+        ));
     }
     let evidence = format!("master {master}");
     let set = ReplicaSet {
@@ -124,7 +125,7 @@ pub(super) fn remove(writer: &mut Writer<'_, '_>, name: &[u8]) -> Decided {
 pub(super) fn reset(writer: &mut Writer<'_, '_>, pattern: &[u8], cursor: &[u8]) -> Step {
     if pattern.len() > NAME_BYTES_MAX {
         let error = format!("ERR the pattern has {} bytes: the limit is {NAME_BYTES_MAX}", pattern.len());
-        return Step::Done(Value::error(error).to_bytes());
+        return Step::Done(writer.reply(&Value::over_fixed_limit(error)));
     }
     let resumed = cursor.split_first_chunk().map(|(count, last)| (i64::from_be_bytes(*count), last.to_vec()));
     let (mut count, mut last) = resumed.unwrap_or_default();

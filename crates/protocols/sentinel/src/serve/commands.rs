@@ -45,9 +45,6 @@ const SUBCOMMANDS: [(&str, &str, &str); 18] = [
 impl Service for Shared {
     type Session = ();
 
-    const LIMITS: &'static [&'static str] =
-        &["sentinel.sets", "sentinel.subscriptions", "sentinel.pattern_bytes", "limits.client_memory_bytes"];
-
     const MODE: Mode = Mode::Sentinel;
 
     fn commands(&self) -> Vec<CommandInfo> {

@@ -98,7 +98,7 @@ pub(crate) async fn submit(member: &Handle, name: &[u8], kind: Kind) -> Result<V
     let operation = Operation::new(kind.operation()).on(name);
     let audit = Audit::of(audit::Kind::Write, member).named(&operation);
     let reply = member.submit(PROTOCOL, StreamId::NONE, kind.request(name)).named(operation).await;
-    audit.decided(&reply, |reply| !matches!(Value::from_bytes(&reply.bytes), Ok(Value::Error(_))));
+    audit.decided(&reply, |reply| !Value::from_bytes(&reply.bytes).is_ok_and(|value| value.is_error()));
     let reply = reply?;
     Ok(Value::from_bytes(&reply.bytes).unwrap_or_else(|error| Value::error(format!("ERR the leader's reply: {error}"))))
 }

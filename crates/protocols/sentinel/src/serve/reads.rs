@@ -179,7 +179,7 @@ impl Snapshot<'_> {
         let reserved =
             timeout(self.shared.settings.port.receive_timeout, share.reserve(bytes.min(share.reserve_bytes())));
         let mut charge = reserved.await.map_err(|_| {
-            Value::error(format!("ERR no memory for a reply of {bytes} bytes: raise limits.client_memory_bytes"))
+            Value::out_of_memory(format!("no memory for a reply of {bytes} bytes: raise limits.client_memory_bytes"))
         })?;
         charge.resize(bytes);
         Ok(charge)

@@ -176,6 +176,8 @@ fn status_names_the_limit_and_the_client_of_a_refusal_but_no_port_scanner() {
     for (request, error) in [
         ("x".repeat(9000), "too big inline request"),
         (format!("SET {} v\r\n", "k".repeat(65)), "redis.max_key_bytes"),
+        // A script's own error is no refusal, however it is worded.
+        ("EVAL \"return redis.error_reply('too many calls, the limit is 100')\" 0\r\n".to_owned(), "too many calls"),
         ("*2\r\n$4\r\nECHO\r\n$99999999\r\n".to_owned(), "redis.max_request_bytes"),
     ] {
         wait_until(error, || ask(&request).is_ok_and(|reply| reply.contains(error)));

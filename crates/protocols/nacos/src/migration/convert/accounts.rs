@@ -54,7 +54,7 @@ pub(crate) fn accounts(source: answers::Accounts, settings: &Settings, findings:
         let mut roles = bound.remove(&username).unwrap_or_default();
         let administrator = roles.iter_mut().find(|role| *role == ADMINISTRATOR_ROLE);
         if username == ADMINISTRATOR && administrator.is_none() {
-            findings.refused.insert(format!("user/{username}"), NO_ADMINISTRATOR.to_owned());
+            findings.refuse(format!("user/{username}"), NO_ADMINISTRATOR);
             continue;
         }
         // A member shows a mask.

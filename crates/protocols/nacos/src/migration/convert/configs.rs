@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::PutNamespace;
 use crate::error::Error;
 use crate::migration::answers;
+use crate::migration::client::{Refusal, RefusalKind};
 use crate::serve::config::settings::ConfigSettings;
 use crate::serve::config::{Publication, check_namespace, check_publication};
 use crate::tables::configs::{Author, Config, ConfigKey, Details, Variant, Version, md5_of};
@@ -39,18 +40,19 @@ impl WriteLimits {
         self.request_bytes.min(self.change_bytes / 2).saturating_sub(FRAME_BYTES)
     }
 
-    pub(crate) fn check(self, config: &Config) -> Result<(), Error> {
+    pub(crate) fn check(self, config: &Config) -> Result<(), Refusal> {
         let WriteLimits { request_bytes, change_bytes } = self;
         if config.encoded_len() <= self.room_bytes() {
             return Ok(());
         }
         let needed = config.encoded_len() + FRAME_BYTES;
-        Err(Error::TooLarge(format!(
+        let text = format!(
             "it has {} bytes, too many for limits.request_bytes = {request_bytes} or limits.change_bytes = {change_bytes}: \
              the members need at least {needed} and {}",
             config.content.len(),
             2 * needed
-        )))
+        );
+        Err(Refusal { kind: RefusalKind::TooLargeToWrite, text })
     }
 }
 

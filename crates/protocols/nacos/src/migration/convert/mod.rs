@@ -10,20 +10,28 @@ use std::collections::BTreeMap;
 pub(crate) use self::accounts::*;
 pub(crate) use self::configs::*;
 pub(crate) use self::naming::*;
-use super::client::Failure;
+use super::client::{Failure, Refusal, RefusalKind};
 
 /// Items that are left out, and remarks about others.
 #[derive(Default)]
 pub(crate) struct Findings {
     /// The cause for each subject.
-    pub(crate) refused: BTreeMap<String, String>,
+    pub(crate) refused: BTreeMap<String, Refusal>,
     pub(crate) notes: Vec<String>,
 }
 
 impl Findings {
+    pub(crate) fn refuse(&mut self, subject: String, cause: impl Into<Refusal>) {
+        self.refused.insert(subject, cause.into());
+    }
+
     /// The value, or `None` after a refusal.
-    pub(crate) fn take<T>(&mut self, subject: &str, checked: Result<T, impl ToString>) -> Option<T> {
-        checked.map_err(|cause| self.refused.insert(subject.to_owned(), cause.to_string())).ok()
+    pub(crate) fn take<T>(&mut self, subject: &str, checked: Result<T, impl Into<Refusal>>) -> Option<T> {
+        checked.map_err(|cause| self.refuse(subject.to_owned(), cause)).ok()
+    }
+
+    pub(crate) fn has(&self, kind: RefusalKind) -> bool {
+        self.refused.values().any(|refusal| refusal.kind == kind)
     }
 
     /// A line for each refusal.

@@ -7,7 +7,7 @@ use hyper::{Method, StatusCode, header};
 
 use super::{Api, CONFIGS, Source};
 use crate::migration::answers::{Config, Envelope, FoundConfig, ListedConfig, ListedVersion, Page};
-use crate::migration::client::{Answer, Call, FORM_BYTES, Failure, encode};
+use crate::migration::client::{Answer, Call, FORM_BYTES, Failure, Refusal, encode};
 use crate::serve::http::transfer;
 use crate::settings::Settings;
 use crate::tables::configs::{self, ConfigKey, Details, Variant};
@@ -115,7 +115,7 @@ impl Source {
         let form = [("Listening-Configs", list.as_str())];
         let answer =
             self.client.call(Call { headers, ..Call::new(&Method::POST, "/v1/cs/configs/listener", &form) }).await?;
-        changed_keys(answer.body()?).ok_or_else(|| Failure::Refused("unexpected answer to a long poll".to_owned()))
+        changed_keys(answer.body()?).ok_or_else(|| Failure::refused("unexpected answer to a long poll"))
     }
 
     /// The descriptions and types in a namespace, which no list has. `None` after a failure, or if the export exceeds `most_bytes`.
@@ -179,7 +179,7 @@ impl Source {
         }
         let text = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
         if text("isbeta").is_some() {
-            return Err(Failure::Refused("the beta variant hides it from this host: stop the beta".to_owned()));
+            return Err(Failure::refused("the beta variant hides it from this host: stop the beta"));
         }
         let content = String::from_utf8_lossy(answer.body()?).into_owned();
         let mut config = Config::bare(content, &text("config-type").unwrap_or_default());
@@ -196,7 +196,7 @@ impl Source {
         }
         // v1 reports a failure of its database with the status 200.
         if answer.json::<serde_json::Value>()?["code"] == 500 {
-            return Err(Failure::Refused("the server cannot read the beta variant".to_owned()));
+            return Err(Failure::refused("the server cannot read the beta variant"));
         }
         answer.json().map(|Envelope { data }| data)
     }
@@ -287,7 +287,7 @@ fn changed_keys(body: &[u8]) -> Option<Vec<ConfigKey>> {
 /// Nacos reports a dropped form as a missing parameter, or closes the connection.
 fn with_form_limit(mut failure: Failure, bytes: usize) -> Failure {
     if bytes > FORM_BYTES {
-        let (Failure::Broken(cause) | Failure::Refused(cause)) = &mut failure;
+        let (Failure::Broken(cause) | Failure::Refused(Refusal { text: cause, .. })) = &mut failure;
         let advice = "raise its server.tomcat.max-http-form-post-size";
         *cause = format!("the form has {bytes} bytes, and Nacos takes {FORM_BYTES} by default: {advice}. {cause}");
     }
@@ -300,7 +300,7 @@ fn is_bare(answer: &Answer) -> bool {
 }
 
 fn confirmed(answer: &Answer) -> Result<(), Failure> {
-    if answer.json()? { Ok(()) } else { Err(Failure::Refused("the server answered false".to_owned())) }
+    if answer.json()? { Ok(()) } else { Err(Failure::refused("the server answered false")) }
 }
 
 #[cfg(test)]
@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn the_refusal_of_a_large_form_names_the_setting() {
         let names_it =
-            |bytes| with_form_limit(Failure::Refused(String::new()), bytes).to_string().contains("post-size");
+            |bytes| with_form_limit(Failure::refused(String::new()), bytes).to_string().contains("post-size");
         assert_eq!([FORM_BYTES, FORM_BYTES + 1].map(names_it), [false, true]);
     }
 }

@@ -95,7 +95,7 @@ impl Source {
             if page.items.len() != page.total {
                 let listed = page.items.len();
                 let total = page.total;
-                return Err(Failure::Refused(format!("the server lists {listed} of {total} instances")));
+                return Err(Failure::refused(format!("the server lists {listed} of {total} instances")));
             }
             instances.extend(page.items);
             service.cluster_map.insert(cluster.name.clone(), cluster);

@@ -128,6 +128,10 @@ fn refusal(call: &Call) -> Option<Reply> {
             "Param 'dataId' is illegal, illegal characters should not appear in the param.\r\n".to_owned(),
         ));
     }
+    if !call.get("serviceName").is_ascii() {
+        let cause = "Param 'serviceName' is illegal, illegal characters should not appear in the param.\r\n";
+        return Some((400, cause.to_owned()));
+    }
     let length: usize =
         metadata(call).iter().map(|(key, value)| key.encode_utf16().chain(value.encode_utf16()).count()).sum();
     (length > 1024)
