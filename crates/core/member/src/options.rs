@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::NodeId;
+use crate::clock::Timeouts;
 use crate::roster::Roster;
 
 /// The configuration of a member.
@@ -40,13 +41,21 @@ impl MemberOptions {
         self.members.iter().find(|member| member.id == self.id)
     }
 
+    pub(crate) fn timeouts(&self) -> Timeouts {
+        Timeouts {
+            heartbeat: self.timing.heartbeat.into(),
+            election_min: self.timing.election_min.into(),
+            election_max: self.timing.election_max.into(),
+        }
+    }
+
     /// The settings for Raft's timer.
     pub(crate) fn pacing(&self) -> raft::TimerSettings {
-        let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+        let Timeouts { heartbeat, election_min, election_max } = self.timeouts();
         raft::TimerSettings {
-            heartbeat: nanoseconds(self.timing.heartbeat),
-            election_min: nanoseconds(self.timing.election_min),
-            election_max: nanoseconds(self.timing.election_max),
+            heartbeat: heartbeat.as_nanos(),
+            election_min: election_min.as_nanos(),
+            election_max: election_max.as_nanos(),
             ..raft::TimerSettings::default()
         }
     }

@@ -34,11 +34,14 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(leader) = &self.role_state else {
             return false;
         };
+
         let is_heard = |id: NodeId| id == own || leader.peers.get(&id).is_some_and(Progress::is_heard);
         let membership = self.storage.log().membership();
         if quorum::is_majority(membership, is_heard) {
             return true;
         }
+
+        // The others may have elected a successor. If this member went on leading, its clients would wait in vain.
         let voters = membership.all_voters();
         let heard = voters.iter().filter(|&&id| is_heard(id)).count();
         let cause = Cause::LostMajority { heard, voters: voters.len() };

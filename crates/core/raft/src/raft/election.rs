@@ -100,6 +100,8 @@ impl<P: Payload> Raft<P> {
     /// Starts a pre-vote. If it is lost, the member returns to the state `former`.
     fn pre_campaign(&mut self, trigger: Trigger, former: Follower) {
         self.outbox.reset_timer(TimerReset::Election);
+
+        // A member that cannot campaign must still stop protecting a silent leader, or it would refuse all candidates.
         if !self.is_electable() {
             if let RoleState::Follower(follower) = &mut self.role_state {
                 follower.silent |= former.silent;
@@ -108,13 +110,18 @@ impl<P: Payload> Raft<P> {
             }
             return;
         }
+
+        // A pre-vote promises nothing, so this member's own one counts without a write.
         let alone = self.storage.log().membership().all_voters().len() == 1;
         let trigger = if alone { Trigger::Alone } else { trigger };
         let mut candidate = Candidate::new(trigger, former);
         candidate.granted.insert(self.config.id);
         self.set_role(RoleState::PreCandidate(candidate), Cause::Campaigns(trigger));
+
         let last = self.storage.log().last();
         self.send_to_voters(&Message::PreVote { last });
+
+        // The only voter has its majority already.
         self.decide();
     }
 
@@ -122,13 +129,19 @@ impl<P: Payload> Raft<P> {
     fn campaign(&mut self, trigger: Trigger) {
         let term = self.storage.term().next().expect("checked before the pre-vote and the transfer");
         self.withdraw_offer(RaftRefusal::NotLeader { hint: None });
-        let transfer = matches!(trigger, Trigger::Transfer { .. });
-        let last = self.storage.log().last();
+
+        // This vote counts only in `own_vote_written`. After a crash before that, the member could vote again.
         self.storage.set_ballot(Ballot { term, vote: Some(self.config.id) });
         self.outbox.reset_timer(TimerReset::Election);
+
+        // If the election is lost, the member becomes a follower that protects no leader.
         let lost = if let Trigger::ConnectionLost { leader } = trigger { Some(leader) } else { None };
         let former = Follower { silent: true, lost, ..Follower::default() };
         self.set_role(RoleState::Candidate(Candidate::new(trigger, former)), Cause::Campaigns(trigger));
+
+        // In a transfer the leader is alive and agrees, so the voters must not protect it.
+        let transfer = matches!(trigger, Trigger::Transfer { .. });
+        let last = self.storage.log().last();
         self.send_to_voters(&Message::RequestVote { last, transfer });
     }
 
@@ -149,21 +162,22 @@ impl<P: Payload> Raft<P> {
 
     /// Responds to a member in term `asked` that wants to lead the next term.
     pub(super) fn handle_pre_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
-        let refusal = if self.role_state.protects_leader_from(from) {
-            Some(VoteRefusal::LeaderAlive(self.leader()))
-        } else {
-            refusal_of_candidate(&self.storage, self.config.id, last)
-        };
-        if let Some(VoteRefusal::LogBehind { .. }) = refusal
-            && !matches!(self.role_state, RoleState::Candidate(_))
-        {
+        // One member that is cut off from the leader must not depose it.
+        if self.role_state.protects_leader_from(from) {
+            return self.refuse_pre_vote(from, asked, VoteRefusal::LeaderAlive(self.leader()));
+        }
+
+        if let Some(why) = refusal_by_log(&self.storage, self.config.id, last) {
             // The sender has lost the leader too, and would now vote for this member's better log. It may have refused
             // a moment ago. Without a quick retry, both would wait for a full timeout.
-            self.outbox.reset_timer(TimerReset::Quick);
-        }
-        if let Some(why) = refusal {
+            let is_campaigning = matches!(self.role_state, RoleState::Candidate(_));
+            if matches!(why, VoteRefusal::LogBehind { .. }) && !is_campaigning {
+                self.outbox.reset_timer(TimerReset::Quick);
+            }
             return self.refuse_pre_vote(from, asked, why);
         }
+
+        // A pre-vote changes neither the term nor the ballot, so several members may get one.
         let term = asked.next().unwrap_or(asked);
         self.outbox.event(RaftEvent::Granted { kind: ElectionKind::PreVote, to: from, term });
         self.send(from, Message::PreVoteResponse { asked, refusal: None });
@@ -171,14 +185,7 @@ impl<P: Payload> Raft<P> {
 
     /// Grants or refuses this member's vote in the current term.
     pub(super) fn handle_request_vote(&mut self, from: NodeId, asked: Term, last: LogId) {
-        let refusal = match self.storage.ballot().vote {
-            Some(other) if other != from => Some(VoteRefusal::VotedFor(other)),
-            _ => match self.leader() {
-                Some(leader) if leader != from => Some(VoteRefusal::LeaderAlive(Some(leader))),
-                _ => refusal_of_candidate(&self.storage, self.config.id, last),
-            },
-        };
-        if let Some(why) = refusal {
+        if let Some(why) = self.refusal_of_vote(from, last) {
             if matches!(self.role_state, RoleState::Candidate(_)) {
                 // The vote is split. The candidate with the shorter random delay wins the next term, if its request
                 // arrives before the other delay ends.
@@ -186,6 +193,8 @@ impl<P: Payload> Raft<P> {
             }
             return self.refuse_vote(from, asked, why);
         }
+
+        // A repeated request finds its vote in the ballot already.
         if self.storage.ballot().vote.is_none() {
             self.storage.set_ballot(Ballot { term: self.storage.term(), vote: Some(from) });
             self.outbox.event(RaftEvent::Granted { kind: ElectionKind::Vote, to: from, term: self.storage.term() });
@@ -194,14 +203,36 @@ impl<P: Payload> Raft<P> {
                 self.become_follower(self.storage.term(), self.leader(), Cause::Voted { to: from });
             }
         }
+
+        // The candidate may be about to win, so protect it like a leader for one election timeout.
         if let RoleState::Follower(follower) = &mut self.role_state {
-            // The candidate may be about to win, so protect it like a leader for one election timeout.
             let Follower { leader, lost, .. } = *follower;
             let offered = follower.offered.take();
             *follower = Follower { leader, voted_for: Some(from), lost, offered, ..Follower::default() };
             self.outbox.reset_timer(TimerReset::Election);
         }
+
+        // The outbox holds this response until the ballot is durable.
         self.send(from, Message::RequestVoteResponse { asked, refusal: None });
+    }
+
+    /// The reason why this member does not vote for `candidate`, whose log ends at `last`.
+    fn refusal_of_vote(&self, candidate: NodeId, last: LogId) -> Option<VoteRefusal> {
+        // Any two majorities share a voter. With one vote per term, only one candidate can win.
+        if let Some(other) = self.storage.ballot().vote
+            && other != candidate
+        {
+            return Some(VoteRefusal::VotedFor(other));
+        }
+
+        // This term is decided, although without this member's vote.
+        if let Some(leader) = self.leader()
+            && leader != candidate
+        {
+            return Some(VoteRefusal::LeaderAlive(Some(leader)));
+        }
+
+        refusal_by_log(&self.storage, self.config.id, last)
     }
 
     pub(super) fn refuse_pre_vote(&mut self, to: NodeId, asked: Term, why: VoteRefusal) {
@@ -252,11 +283,13 @@ impl<P: Payload> Raft<P> {
         let (RoleState::PreCandidate(candidate) | RoleState::Candidate(candidate)) = &self.role_state else {
             return;
         };
+
         let trigger = candidate.trigger;
         let former = candidate.former.clone();
         let own_vote_counts = candidate.granted.contains(&self.config.id);
         let outcome = quorum::outcome(self.storage.deciding_membership(), |id| candidate.answer(id));
         let is_pre_vote = matches!(self.role_state, RoleState::PreCandidate(_));
+
         match outcome {
             Outcome::Open => {}
             Outcome::Won if is_pre_vote => {
@@ -269,6 +302,8 @@ impl<P: Payload> Raft<P> {
                 self.end_election(TallyEnd::Won);
                 self.become_leader(Cause::Elected { trigger, votes, voters });
             }
+            // The others are a majority, but this member's ballot is not durable. If it led now and crashed, it could
+            // lead the same term again with another log.
             Outcome::Won => {}
             Outcome::Lost => {
                 self.end_election(TallyEnd::Lost);
@@ -299,20 +334,29 @@ impl<P: Payload> Raft<P> {
     }
 }
 
-/// The election restriction: refuses a candidate whose log is behind this member's, including its lost entries.
-fn refusal_by_log<P: Payload>(storage: &Storage<P>, candidate_last: LogId) -> Option<VoteRefusal> {
-    let own = storage.log().last();
-    match storage.missing() {
-        Some(missing) if candidate_last < missing => Some(VoteRefusal::Repairing(missing)),
-        _ => (candidate_last < own).then_some(VoteRefusal::LogBehind { candidate: candidate_last, own }),
+/// The election restriction: refuses a candidate that may lack a committed entry.
+///
+/// A majority has each committed entry, so each winner needs the vote of one member that has it.
+fn refusal_by_log<P: Payload>(storage: &Storage<P>, voter: NodeId, candidate_last: LogId) -> Option<VoteRefusal> {
+    // Entries that this member's disk has lost may have counted for a commit, so they still count here.
+    if let Some(missing) = storage.missing()
+        && candidate_last < missing
+    {
+        return Some(VoteRefusal::Repairing(missing));
     }
-}
 
-/// The election restriction, with the exception for a removed voter.
-fn refusal_of_candidate<P: Payload>(storage: &Storage<P>, own: NodeId, candidate_last: LogId) -> Option<VoteRefusal> {
-    let refusal = refusal_by_log(storage, candidate_last)?;
-    (!matches!(refusal, VoteRefusal::LogBehind { .. }) || !is_outgoing_for(storage, own, candidate_last))
-        .then_some(refusal)
+    // The later last term wins, and within one term the longer log.
+    let own = storage.log().last();
+    if candidate_last >= own {
+        return None;
+    }
+
+    // A removed leader cannot campaign itself. Without its vote, there might never be another leader.
+    if is_outgoing_for(storage, voter, candidate_last) {
+        return None;
+    }
+
+    Some(VoteRefusal::LogBehind { candidate: candidate_last, own })
 }
 
 /// Whether this member is no longer a voter, and the candidate's log ends in the joint membership that removes it.

@@ -47,25 +47,28 @@ impl<P: Payload> Raft<P> {
         entries: &Entries<P>,
         commit: Index,
     ) {
+        // The snapshot covers `previous`. Committed entries equal the leader's, so it can continue after them.
         if previous.index < self.storage.log().base().index {
-            // Committed entries equal the leader's, so the leader can continue after the commit index.
             return self.queue_append_response(self.storage.commit());
         }
+
+        // Log Matching: only behind the same entry are all earlier ones the same. The hint skips the entries of later
+        // terms than that of `previous`, which cannot match.
         if !self.storage.log().holds(previous) {
             let last = self.storage.log().last().index.min(previous.index);
             let hint = self.storage.log().last_of_term(last, previous.term);
             let rejected = Message::AppendRejected { previous: previous.index, hint };
             return self.send(leader, rejected);
         }
-        if self
-            .storage
-            .log()
-            .first_conflict(previous.index, entries)
-            .is_some_and(|conflict| conflict <= self.storage.commit())
+
+        // Every leader has all committed entries, so a sender that contradicts one is faulty.
+        if let Some(conflict) = self.storage.log().first_conflict(previous.index, entries)
+            && conflict <= self.storage.commit()
         {
             return self.outbox.event(RaftEvent::InvalidMessage { from: leader });
         }
-        let end = Index(previous.index.0 + entries.len() as u64);
+
+        // The log is cut only at a conflict, so a delayed append removes no later entries.
         let spliced = self.storage.splice(previous, entries);
         match spliced.cut {
             // The truncation removed a membership entry and no new one replaced it, so an earlier one applies again.
@@ -76,6 +79,9 @@ impl<P: Payload> Raft<P> {
             _ => {}
         }
         self.note_repair();
+
+        // Entries after this append may still be those of a deposed leader. They are neither committed nor acknowledged.
+        let end = Index(previous.index.0 + entries.len() as u64);
         if commit.min(end) > self.storage.commit() {
             self.commit_to(commit.min(end));
         }

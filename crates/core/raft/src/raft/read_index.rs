@@ -47,16 +47,26 @@ impl<P: Payload> Raft<P> {
         if self.role_state.leading().is_none_or(|leader| !leader.reads.needs_round()) {
             return;
         }
+
+        // Before its first commit, this leader's commit index may be below writes that its predecessor acknowledged.
+        if !self.storage.has_committed_in_term() {
+            return;
+        }
+
+        // Each write that was acknowledged before these reads arrived is at or below this index.
         let commit = self.storage.commit_id();
-        let allowed = self.storage.has_committed_in_term();
-        let Some(leader) = self.role_state.leading().filter(|_| allowed) else { return };
+        let Some(leader) = self.role_state.leading() else { return };
         let heartbeat = Message::Heartbeat { commit, round: leader.reads.begin_round(commit.index) };
+
+        // Only voters can elect another leader, so only their responses prove that there is none.
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             if self.storage.log().membership().is_voter(peer) {
                 self.send(peer, heartbeat.clone());
             }
         }
+
+        // The only voter needs no response.
         self.answer_reads();
     }
 

@@ -59,22 +59,36 @@ impl<P: Payload> Raft<P> {
         if let Some(transfer) = &leader.transfer {
             return Some(RaftRefusal::Transferring { to: transfer.to });
         }
+
+        // Another member may hold an uncommitted change of an earlier leader. A commit in this term ensures that it can
+        // no longer be elected with that change.
         if !self.storage.has_committed_in_term() {
             return Some(RaftRefusal::NotReady);
         }
+
+        // The majorities of one membership overlap with those of the next, but not with those of the one after.
         if self.storage.is_changing() {
             return Some(RaftRefusal::ChangeInFlight);
         }
+
         if let Err(why) = target.validate_target() {
             return Some(RaftRefusal::Invalid(why));
         }
-        let is_new = |id: &&NodeId| !self.storage.log().membership().is_voter(**id);
-        if let Some(&lagging) = target.voters.iter().filter(is_new).find(|id| !self.is_healthy(**id)) {
-            return Some(RaftRefusal::NotCaughtUp(lagging));
+
+        // A new voter counts for the quorum at once. If it lagged, commits could wait until it has caught up.
+        for &id in &target.voters {
+            if !self.storage.log().membership().is_voter(id) && !self.is_healthy(id) {
+                return Some(RaftRefusal::NotCaughtUp(id));
+            }
         }
+
+        // Without a majority of the new voters, neither this change nor its reversal could be committed.
         let healthy = target.voters.iter().filter(|&&id| self.is_healthy(id)).count();
         let needed = quorum::majority(target.voters.len());
-        (healthy < needed).then_some(RaftRefusal::WouldLoseQuorum { healthy, needed })
+        if healthy < needed {
+            return Some(RaftRefusal::WouldLoseQuorum { healthy, needed });
+        }
+        None
     }
 
     /// Whether `id` is this member, or in contact and caught up.
@@ -130,13 +144,19 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(leader) = &self.role_state else {
             return;
         };
+
+        // The voter with the longest log is the one that no other voter refuses.
         let members = self.storage.log().membership();
         let voters = leader.peers.iter().filter(|(id, _)| members.voters.contains(id));
         let successor = voters.max_by_key(|(_, peer)| (peer.matched(), peer.is_heard())).map(|(&id, _)| id);
+
+        // No later heartbeat will tell the peers that the change is committed.
         let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             self.send(peer, Message::Commit { commit });
         }
+
+        // Without this message, the cluster would have no leader for an election timeout.
         if let Some(to) = successor {
             self.outbox.event(RaftEvent::TransferStarted { to, why: TransferCause::Removed });
             self.send(to, Message::TimeoutNow);

@@ -157,16 +157,26 @@ impl<P: Payload> Raft<P> {
         let RoleState::Leader(leader) = &self.role_state else {
             return;
         };
+
+        // The leader sends entries before its own disk has them, so its copy counts only as far as it is durable.
         let own = self.config.id;
         let durable = self.storage.durable().to();
         let held = |id| {
             if id == own { durable } else { leader.peers.get(&id).map_or(Index::ZERO, Progress::matched) }
         };
         let agreed = quorum::agreed(self.storage.deciding_membership(), held);
-        if agreed > self.storage.commit() && self.storage.log().term_at(agreed) == Some(self.storage.term()) {
-            self.commit_to(agreed);
-            self.continue_change();
+        if agreed <= self.storage.commit() {
+            return;
         }
+
+        // A candidate whose last term is later than an entry's can win without that entry, even if a majority has it.
+        // Only an entry of this term rules that out, for itself and for all entries before it.
+        if self.storage.log().term_at(agreed) != Some(self.storage.term()) {
+            return;
+        }
+
+        self.commit_to(agreed);
+        self.continue_change();
     }
 
     /// Sends a heartbeat to each peer. A stalled stream also gets an empty append, which reveals lost messages.

@@ -101,6 +101,8 @@ impl<'c> Change<'c> {
             topic_id: partition.topic_id,
             ..PartitionChangeRecord::default()
         };
+
+        // The election chooses from the sets that these two steps leave.
         self.complete_reassignment();
         self.keep_eligible();
         self.elect(&mut record);
@@ -108,12 +110,14 @@ impl<'c> Change<'c> {
             // Replicas that are gone learn it by a new epoch.
             record.leader = partition.leader;
         }
+
         self.change_sets(&mut record);
         self.remember_last_leader(&mut record);
         self.change_assignment(&mut record);
         if self.leader_recovery_state != partition.leader_recovery_state {
             record.leader_recovery_state = self.leader_recovery_state;
         }
+
         let nothing = PartitionChangeRecord {
             partition_id: record.partition_id,
             topic_id: record.topic_id,
@@ -127,21 +131,28 @@ impl<'c> Change<'c> {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
+
         let without_removed = |brokers: &[i32]| {
             let left = brokers.iter().copied().filter(|broker| !self.removing.contains(broker));
             left.collect::<Vec<_>>()
         };
         let isr = without_removed(&self.isr);
         let replicas = without_removed(&self.replicas);
-        // Without new replicas to wait for, fewer replicas than before must all be in sync.
-        let is_smaller = self.adding.len() < self.removing.len();
-        let must_be_in_sync = if is_smaller { &replicas } else { &self.adding };
-        if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty())
-            || !contains(&isr, &self.adding)
-            || !contains(&isr, must_be_in_sync)
-        {
+
+        // The old replicas delete their logs, so a copy that is in sync must remain.
+        if !self.removing.is_empty() && (isr.is_empty() || replicas.is_empty()) {
             return;
         }
+        if !contains(&isr, &self.adding) {
+            return;
+        }
+
+        // Without new replicas to wait for, fewer replicas than before must all be in sync.
+        let is_smaller = self.adding.len() < self.removing.len();
+        if is_smaller && !contains(&isr, &replicas) {
+            return;
+        }
+
         self.isr = isr;
         self.replicas = replicas;
         self.removing.clear();
@@ -153,14 +164,19 @@ impl<'c> Change<'c> {
         if !self.cluster.has_eligible_replicas {
             return;
         }
+
+        // With enough replicas in sync, the high watermark advances. Those outside the set then fall behind it.
         if self.isr.len() >= self.rules.min_in_sync {
             self.eligible.clear();
             return;
         }
+
         self.eligible.extend_from_slice(&self.partition.isr);
         self.eligible.sort_unstable();
         self.eligible.dedup();
-        // A replica that was removed has lost its records if it is added again.
+
+        // A replica that was removed has lost its records if it is added again. One that shut down uncleanly may have
+        // lost the end of its log.
         let may_stay = |broker: &i32| self.replicas.contains(broker) && Some(*broker) != self.transition.unclean;
         self.eligible.retain(|broker| !self.isr.contains(broker) && may_stay(broker));
     }
@@ -171,10 +187,14 @@ impl<'c> Change<'c> {
             return;
         }
         record.leader = leader;
+
+        // An eligible replica is elected only from an empty in-sync set, which it now starts again.
         if self.eligible.contains(&leader) {
             self.isr = vec![leader];
             self.eligible.retain(|&broker| broker != leader);
         }
+
+        // The log of an unclean leader defines the partition from now on, so no other replica is in sync with it.
         if is_unclean {
             record.isr = Some(vec![leader]);
             if self.partition.leader_recovery_state != RECOVERING {
@@ -185,17 +205,36 @@ impl<'c> Change<'c> {
 
     /// The next leader, and whether it may lack records.
     fn choose_leader(&self) -> (i32, bool) {
-        let present = self.partition.leader;
-        let preferred = self.replicas.first().copied().filter(|_| self.election == Election::Preferred);
-        let candidates = preferred.into_iter().chain([present]).chain(self.replicas.iter().copied());
-        if let Some(leader) = candidates.into_iter().find(|&broker| self.can_lead_cleanly(broker)) {
+        // The preferred replica is the first one. Only an election that asks for it replaces a working leader.
+        if self.election == Election::Preferred
+            && let Some(&preferred) = self.replicas.first()
+            && self.can_lead_cleanly(preferred)
+        {
+            return (preferred, false);
+        }
+
+        // Each change of the leader interrupts clients.
+        if self.can_lead_cleanly(self.partition.leader) {
+            return (self.partition.leader, false);
+        }
+
+        if let Some(&leader) = self.replicas.iter().find(|&&broker| self.can_lead_cleanly(broker)) {
             return (leader, false);
         }
+
+        // No living replica is known to have all acknowledged records.
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
-        let uncleanly = (self.election == Election::Unclean).then(|| self.unclean_leader()).flatten();
-        uncleanly.map_or((NO_LEADER, false), |leader| (leader, true))
+
+        // Any other replica loses records, so the topic's rules or an operator must allow it.
+        if self.election == Election::Unclean
+            && let Some(leader) = self.unclean_leader()
+        {
+            return (leader, true);
+        }
+
+        (NO_LEADER, false)
     }
 
     /// The first living replica, but not one that a move of Conclave is copying. Its election would end the move, and the old broker

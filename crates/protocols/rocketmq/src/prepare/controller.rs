@@ -181,6 +181,9 @@ fn choose(
     if matches!(requester, Requester::Designated(id) if !set.replicas.contains_key(&id)) {
         return Elected::NoCandidate;
     }
+
+    // A broker knows a later epoch than the row, as after a restore. The row may then lack the replica with the newest
+    // messages, so the set waits unless it knows all replicas and hears them.
     if set.takeover.is_none() && newest > set.last_master_epoch() {
         let is_heard = |id: &u64| candidates.iter().any(|heard| heard.id == *id);
         let is_foreign = |heard: &&Candidate| {
@@ -195,20 +198,25 @@ fn choose(
     if set.takeover.is_some() {
         return take_over(transaction, name, set, requester);
     }
+
+    // An objection to a replica that is down decides nothing.
     let is_relevant = |objection: &&Objection| {
         objection.set == name && replica_lease(transaction.state(), name, objection.id).is_some()
     };
     let objections: Vec<&Objection> = objections.iter().filter(is_relevant).collect();
+
     match preferred(transaction.state(), name, &set, requester, &candidates, &objections) {
         Some(master) if set.master == Some(master) && newest <= set.master_epoch => Elected::Same(set),
         Some(master) => {
             if newest > set.last_master_epoch() {
                 set.former_master = None;
             }
+            // The new epoch must be above all that the brokers know, or they would ignore it.
             set.master_epoch = set.master_epoch.max(newest);
             appoint(transaction, name, set, master, 1, cause)
         }
         None => {
+            // A silent master loses its role even without a successor.
             if set.master.is_some_and(|master| replica_lease(transaction.state(), name, master).is_none()) {
                 let cause = match objections.first() {
                     Some(Objection { id, reason, .. }) => format!("{cause}; replica {id} {reason}"),
@@ -291,6 +299,7 @@ fn preferred(
         (heard, Reverse(id))
     };
     let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
+
     // The state is older than the brokers, or has no master yet: the replicas in sync are unknown. The newest one is chosen.
     let is_unknown = set.master_epoch == 0 || candidates.iter().any(|heard| heard.epoch > set.last_master_epoch());
     if is_unknown {
@@ -305,17 +314,25 @@ fn preferred(
         };
         return set.replicas.keys().copied().filter(|id| Some(*id) == requester || is_alive(id)).max_by_key(messages);
     }
+
+    // Only a replica in sync can have all acknowledged messages.
     let living: Vec<u64> = set.in_sync.iter().copied().filter(is_alive).collect();
-    let master = set.master.or(set.former_master).filter(|master| living.contains(master));
-    let is_safe = |id: &u64| objections.iter().all(|objection| objection.id != *id);
-    match requester {
-        // A tool has deleted all replicas in sync, so no other one can come.
-        Requester::Designated(id) if set.in_sync.is_empty() => Some(id).filter(is_alive),
-        Requester::Designated(id) => Some(id).filter(|id| living.contains(id)),
-        Requester::Member | Requester::Replica(_) => {
-            master.or_else(|| living.into_iter().filter(is_safe).max_by_key(|id| rank(*id)))
-        }
+
+    // An operator's choice overrides objections. If a tool has deleted all replicas in sync, no other one can come.
+    if let Requester::Designated(id) = requester {
+        let may_lead = if set.in_sync.is_empty() { is_alive(&id) } else { living.contains(&id) };
+        return may_lead.then_some(id);
     }
+
+    // The present or last master has all messages, so it stays if it lives.
+    if let Some(master) = set.master.or(set.former_master)
+        && living.contains(&master)
+    {
+        return Some(master);
+    }
+
+    let is_safe = |id: &u64| objections.iter().all(|objection| objection.id != *id);
+    living.into_iter().filter(is_safe).max_by_key(|id| rank(*id))
 }
 
 /// A broker, a tool or a member asks for a master.

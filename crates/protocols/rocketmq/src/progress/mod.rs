@@ -68,6 +68,14 @@ struct Replica {
     target: Option<(i64, Instant)>,
 }
 
+/// A slave in sync, as a possible successor.
+struct Slave {
+    id: u64,
+    /// The end of its log, if it sends heartbeats.
+    end: Option<i64>,
+    objection: Option<String>,
+}
+
 impl Progress {
     /// Takes a heartbeat. `set` is the present row.
     pub(crate) fn note(&mut self, set: &ReplicaSet, heartbeat: Heartbeat, now: Instant) {
@@ -75,28 +83,59 @@ impl Progress {
         if let Some((offset, _)) = self.pending.take_if(|(_, told)| now - *told >= REPLICATION_DELAY) {
             self.acknowledged = Some(offset);
         }
-        let Heartbeat { id, max_offset, .. } = heartbeat;
+
         self.has_had_route |= heartbeat.is_routed_master.is_some();
-        if set.master == Some(id) {
-            self.pending.get_or_insert((heartbeat.confirm_offset.min(max_offset), now));
-            let is_missing = self.has_had_route && heartbeat.is_routed_master != Some(true);
-            self.unrouted_since = is_missing.then(|| self.unrouted_since.unwrap_or(now));
+        if set.master == Some(heartbeat.id) {
+            self.pending.get_or_insert((heartbeat.confirm_offset.min(heartbeat.max_offset), now));
+            if self.has_had_route && heartbeat.is_routed_master != Some(true) {
+                self.unrouted_since.get_or_insert(now);
+            } else {
+                self.unrouted_since = None;
+            }
         }
-        let is_slave_in_sync = set.master != Some(id) && set.in_sync.contains(&id) && max_offset >= 0;
-        let is_ahead = |offset: i64| is_slave_in_sync && offset > max_offset;
+
+        let replica = self.replica_after(set, heartbeat, now);
+        self.replicas.insert(heartbeat.id, replica);
+    }
+
+    /// The facts about a replica after its heartbeat.
+    fn replica_after(&self, set: &ReplicaSet, heartbeat: Heartbeat, now: Instant) -> Replica {
+        let Heartbeat { id, max_offset, .. } = heartbeat;
         let before = self.replicas.get(&id);
-        let master = set.master.and_then(|master| self.replicas.get(&master));
-        let targets = [before.and_then(|before| before.target), master.map(|master| (master.last.max_offset, now))];
-        let replica = Replica {
+        let mut replica = Replica {
             last: heartbeat,
             heard_at: now,
-            grown_at: before
-                .and_then(|before| (max_offset > before.last.max_offset).then_some(now).or(before.grown_at)),
-            missing_bytes: self.acknowledged.filter(|offset| is_ahead(*offset)).map_or(0, |offset| offset - max_offset),
-            waits_since: set.is_vacant().then(|| before.and_then(|before| before.waits_since).unwrap_or(now)),
-            target: targets.into_iter().flatten().find(|(offset, _)| is_ahead(*offset)),
+            grown_at: None,
+            missing_bytes: 0,
+            waits_since: None,
+            target: None,
         };
-        self.replicas.insert(id, replica);
+
+        if let Some(before) = before {
+            replica.grown_at = if max_offset > before.last.max_offset { Some(now) } else { before.grown_at };
+        }
+
+        if set.is_vacant() {
+            replica.waits_since = before.and_then(|before| before.waits_since).or(Some(now));
+        }
+
+        // Only a slave in sync is expected to have the master's messages. A negative offset is unknown.
+        if set.master == Some(id) || !set.in_sync.contains(&id) || max_offset < 0 {
+            return replica;
+        }
+
+        if let Some(acknowledged) = self.acknowledged
+            && acknowledged > max_offset
+        {
+            replica.missing_bytes = acknowledged - max_offset;
+        }
+
+        // A target stays until it is reached. If it followed the master's log, a busy slave would never reach one.
+        let earlier = before.and_then(|before| before.target);
+        let master = set.master.and_then(|master| self.replicas.get(&master));
+        let newest = master.map(|master| (master.last.max_offset, now));
+        replica.target = [earlier, newest].into_iter().flatten().find(|(offset, _)| *offset > max_offset);
+        replica
     }
 
     /// Drops the facts that belong to an earlier row. Acknowledged offsets outlast their master until it has a successor.
@@ -137,41 +176,82 @@ impl Progress {
         leads: bool,
         now: Instant,
     ) -> Vec<(u64, String)> {
+        // The only replica in sync has nobody to wait for.
         if set.in_sync.len() < 2 {
             return Vec::new();
         }
-        // In a set without a master, only heartbeats since its loss count.
-        let is_current = |replica: &&Replica| {
-            set.master.is_some() || self.master_epoch == set.master_epoch && replica.waits_since.is_some()
-        };
-        let present = |id: u64| {
-            self.replicas.get(&id).filter(is_current).filter(|_| is_up(id) && self.hears(id, now) == Some(true))
-        };
-        let absent = set.master.or_else(|| set.in_sync.iter().copied().find(|id| present(*id).is_none()));
-        // A follower that never heard the lost master must not end a wait for which other members know a reason.
-        let defers = !leads && set.former_master.is_some_and(|master| !self.replicas.contains_key(&master));
-        let objection = |id: u64| {
-            let Some(replica) = present(id) else { return Some("sends no heartbeats".to_owned()) };
-            let (fact, timeout) = match replica.missing_bytes {
-                _ if self.is_fed(set, replica, now) => ("still gets new messages".to_owned(), FED_TIMEOUT),
-                0 if set.master.is_some() => return None,
-                0 => ("may lack messages".to_owned(), if defers { FED_TIMEOUT } else { RETURN_TIMEOUT }),
-                bytes => (format!("lacks {bytes} bytes of acknowledged messages"), LAGGING_TIMEOUT),
+
+        // The slaves wait for the master. In a set without one, they wait for a replica in sync that has not returned.
+        let present = |id: u64| if is_up(id) { self.heard_replica(set, id, now) } else { None };
+        let awaited = set.master.or_else(|| set.in_sync.iter().copied().find(|id| present(*id).is_none()));
+
+        let mut slaves = Vec::new();
+        for &id in set.in_sync.iter().filter(|id| set.master != Some(**id)) {
+            let replica = present(id);
+            let objection = match replica {
+                Some(replica) => awaited.and_then(|awaited| self.reason_to_wait(set, replica, awaited, leads, now)),
+                None => Some("sends no heartbeats".to_owned()),
             };
-            let since = replica.waits_since.filter(|_| self.master_epoch == set.master_epoch);
-            let awaited = absent.filter(|_| since.is_none_or(|since| now - since < timeout))?;
-            Some(format!("{fact}, and waits up to {} seconds for replica {awaited}", timeout.as_secs()))
-        };
-        let slaves = set.in_sync.iter().filter(|id| set.master != Some(**id));
+            slaves.push(Slave { id, end: replica.map(|replica| replica.last.max_offset), objection });
+        }
+
         // The wait of one replica must not elect another one with fewer messages.
-        let end = |id: u64| present(id).map(|replica| replica.last.max_offset);
-        let best_waiting = slaves.clone().copied().filter(|id| objection(*id).is_some()).max_by_key(|id| end(*id));
-        let yields = |id: u64| {
-            best_waiting
-                .filter(|best| end(*best) > end(id))
-                .map(|best| format!("has fewer messages than replica {best}"))
+        let waiting = slaves.iter().filter(|slave| slave.objection.is_some());
+        if let Some(&Slave { id: best, end, .. }) = waiting.max_by_key(|slave| slave.end) {
+            for slave in slaves.iter_mut().filter(|slave| slave.end < end) {
+                slave.objection.get_or_insert_with(|| format!("has fewer messages than replica {best}"));
+            }
+        }
+
+        slaves.into_iter().filter_map(|slave| Some((slave.id, slave.objection?))).collect()
+    }
+
+    /// A replica whose last heartbeat shows its present log.
+    fn heard_replica(&self, set: &ReplicaSet, id: u64, now: Instant) -> Option<&Replica> {
+        let replica = self.replicas.get(&id)?;
+        if self.hears(id, now) != Some(true) {
+            return None;
+        }
+
+        // In a set without a master, only heartbeats since its loss count. Messages may have arrived after earlier ones.
+        let is_heard_since_loss = self.master_epoch == set.master_epoch && replica.waits_since.is_some();
+        if set.master.is_none() && !is_heard_since_loss {
+            return None;
+        }
+        Some(replica)
+    }
+
+    /// The reason why a slave must still wait for the replica `awaited`, instead of becoming the master.
+    fn reason_to_wait(
+        &self,
+        set: &ReplicaSet,
+        slave: &Replica,
+        awaited: u64,
+        leads: bool,
+        now: Instant,
+    ) -> Option<String> {
+        let (fact, timeout) = if self.is_fed(set, slave, now) {
+            ("still gets new messages".to_owned(), FED_TIMEOUT)
+        } else if slave.missing_bytes != 0 {
+            (format!("lacks {} bytes of acknowledged messages", slave.missing_bytes), LAGGING_TIMEOUT)
+        } else if set.master.is_some() {
+            // It has kept up with the master until now, so it may follow at once.
+            return None;
+        } else if !leads && set.former_master.is_some_and(|master| !self.replicas.contains_key(&master)) {
+            // A follower that never heard the lost master must not end a wait for which other members know a reason.
+            ("may lack messages".to_owned(), FED_TIMEOUT)
+        } else {
+            ("may lack messages".to_owned(), RETURN_TIMEOUT)
         };
-        slaves.filter_map(|id| Some((*id, objection(*id).or_else(|| yields(*id))?))).collect()
+
+        // Each wait ends, because the awaited replica may never return.
+        if self.master_epoch == set.master_epoch
+            && let Some(since) = slave.waits_since
+            && now - since >= timeout
+        {
+            return None;
+        }
+        Some(format!("{fact}, and waits up to {} seconds for replica {awaited}", timeout.as_secs()))
     }
 
     /// Whether a slave's log grows although its master is silent. That master is cut off from the members alone. If it were replaced,

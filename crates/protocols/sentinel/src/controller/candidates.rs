@@ -81,6 +81,7 @@ impl Controller {
             }
         }
 
+        // A stale replica is better only than empty ones, whose promotion would delete all data.
         let mut others = ranked.iter().filter(|candidate| !candidate.is_stale).peekable();
         let are_others_empty = others.peek().is_some() && others.all(|candidate| !candidate.info.has_keys());
         let stale = ranked.extract_if(.., |candidate| candidate.is_stale && !are_others_empty);
@@ -116,26 +117,35 @@ impl Controller {
 
     fn candidate<'a>(&'a self, replica: &'a Server, reason: Reason) -> Result<Candidate<'a>, &'static str> {
         let address = &replica.address;
-        let observed = self.observed(address).filter(|observed| observed.info().is_some());
-        let Some(observed) = observed.filter(|_| self.silence(address) < self.options().answer_wait()) else {
+
+        // Only a recent answer of the known process shows which data the server has.
+        let observed = self.observed(address).ok_or("does not answer")?;
+        if observed.info().is_none() || self.silence(address) >= self.options().answer_wait() {
             return Err("does not answer");
-        };
+        }
         let info = self.info(replica).ok_or("has restarted")?;
+
         let upstream = info.upstream.as_ref();
         let priority = upstream.map(|upstream| upstream.priority).or(replica.priority).unwrap_or(DEFAULT_PRIORITY);
         let link = upstream.map(|upstream| upstream.link);
         let link_down = if let Some(Link::DownFor(time)) = link { time } else { Duration::ZERO };
+
+        // Unknown data are acceptable only if the master is gone, or if an operator insists.
         let is_forced = self.is_forced();
         let may_be_empty = is_forced || matches!(reason, Reason::Refused | Reason::Silent);
         let history = self.history(replica, info, reason).or(may_be_empty.then_some(History::Unknown));
         let history = history.ok_or("does not hold the master's data")?;
+
         // A master that restarted long ago has taken writes since. A replica that missed them is no better.
         let master = self.observed(&self.topology().master.address).and_then(|observed| observed.sample.as_ref());
         let is_overtaken = reason == Reason::Restarted
             && master.is_some_and(|sample| sample.info.has_keys())
             && link_down > self.options().stale_after();
+
+        // If an operator has promoted a server, that one is taken whatever its flaws. Another choice would make two masters.
         let successor = self.successor().filter(|_| reason != Reason::Planned);
         let is_successor = successor == Some(address);
+
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
         let is_empty = has_restarted && !info.has_keys();
         // Only a broken link tells Sentinel that. A restarted master may have even less.
@@ -143,12 +153,14 @@ impl Controller {
         // After its restart, it may have linked to the former master.
         let was_absent =
             replica.is_former_master || (replica.needs_repoint && (has_restarted || history == History::Unknown));
+
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
         let age = self.now().saturating_sub(observed.process_since);
         let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
         // Only the earlier leader knew when that outage began.
         let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none();
 
+        // A defect ranks a candidate last, and a flaw excludes it.
         let defects = [
             (is_empty, "is empty"),
             (replica.held.is_some(), "is held"),
@@ -170,6 +182,7 @@ impl Controller {
             (reason == Reason::Planned && history != History::Current, "has not reached the master's replication ID"),
             (successor.is_some() && !is_successor, "is not the new master"),
         ];
+
         match first_of(flaws) {
             Some(flaw) if !is_successor => Err(flaw),
             _ => Ok(Candidate {

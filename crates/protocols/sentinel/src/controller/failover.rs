@@ -40,32 +40,44 @@ impl Controller {
         let reason = fault.reason;
         let since = fault.since;
         let cause = fault.evidence.clone();
+
+        // An offset from before the fault could rank a replica below one with fewer writes.
         if !self.are_replicas_heard(since, self.options().answer_wait()) {
             return;
         }
+
         let candidates = self.candidates(reason);
         let best = candidates.ranked.first();
         let gap = best.and_then(|best| self.gap(best)).map(|gap| format!("; {gap}")).unwrap_or_default();
         let evidence = format!("{cause}; {}{gap}", candidates.evidence());
+
+        // The master waits for data from servers that have no source. It gets its role back, unless it is empty and a
+        // replica can replace it.
         let deadlocked = self.deadlocked_master().filter(|_| reason == Reason::Demoted && !self.is_reverting());
         if deadlocked.is_some_and(|master| master.has_keys() || best.is_none()) {
             return self.revert("the master is a replica of a replica");
         }
         let Some(best) = best else { return self.go_on_without_candidate(reason, since, &evidence) };
 
+        // Better data than those of the best candidate may return. Only an operator accepts their loss before that.
         if let Some(wait) = self.cause_of_wait(reason, best).filter(|_| !self.is_forced()) {
             self.obstacle = Some(format!("{wait}; SENTINEL FAILOVER ends the wait: {evidence}"));
             return;
         }
+
+        // A master that restarted from its own files may still have the newest data.
         if reason == Reason::Restarted && !self.beats_restarted_master(best) {
             return self.keep_restarted_master(since, "nothing shows that it has lost data", &evidence);
         }
+
         // If all servers were silent, this member was cut off. The master's answer may only be the last to arrive.
         let mut witnesses = candidates.ranked.iter().filter_map(|candidate| self.observed(candidate.address));
         if reason == Reason::Silent && !self.is_forced() && !witnesses.any(|observed| self.is_witness(observed)) {
             return;
         }
 
+        // The choice is committed before any command is sent, so the next leader goes on with the same target. Members of
+        // an older version do not know the reason `Unwritable`.
         let is_too_new = reason == Reason::Unwritable && self.options().has_old_members;
         let failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
         if self.topology().failover.as_ref() != Some(&failover) {

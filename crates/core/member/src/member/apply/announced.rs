@@ -7,6 +7,7 @@ use bytes::Bytes;
 use raft::{Index, NodeId};
 use state::{Branch, State};
 
+use crate::clock::Monotonic;
 use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
 use crate::{Batch, Now, PeerMessage};
@@ -24,8 +25,8 @@ struct Announced {
     /// The previous delta's branch, kept until `after` is applied. The leader may announce a delta before the previous
     /// one is committed.
     earlier: Option<Branch>,
-    /// When the announcement expires, in nanoseconds.
-    until: u64,
+    /// When the announcement expires.
+    until: Monotonic,
 }
 
 /// A follower's work on announced deltas.
@@ -52,7 +53,7 @@ impl Announcements {
     ) {
         let earlier = self.announced.as_mut().and_then(|before| before.branch.take().or(before.earlier.take()));
         self.forget_announced(environment, connections);
-        let until = now.nanoseconds.saturating_add(environment.request_timeout().saturating_mul(KEPT_TIMEOUTS));
+        let until = now.monotonic().saturating_add(environment.request_timeout().saturating_mul(KEPT_TIMEOUTS));
         self.announced = Some(Announced { leader, after, delta, branch: None, earlier, until });
     }
 
@@ -68,7 +69,7 @@ impl Announcements {
         base: Option<(&State, Index)>,
     ) {
         let Some(announced) = &mut self.announced else { return };
-        if leader != Some(announced.leader) || now.nanoseconds > announced.until {
+        if leader != Some(announced.leader) || now.monotonic() > announced.until {
             return self.forget_announced(environment, connections);
         }
         if announced.branch.is_none()

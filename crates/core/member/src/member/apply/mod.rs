@@ -153,7 +153,7 @@ impl StateMachine {
                 batch,
                 &self.state,
                 environment.clock.awake(),
-                environment.options.pacing().election_max,
+                environment.options.timeouts().election_max,
             );
         }
     }

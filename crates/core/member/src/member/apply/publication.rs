@@ -5,7 +5,7 @@ use raft::Index;
 use state::{Defragmentation, State};
 
 use crate::Now;
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
 
 /// The smallest budget of a turn for reclaiming, in row changes of the history.
@@ -14,8 +14,8 @@ const RECLAIM_PER_TURN: u64 = 1024;
 const RECLAIM_AT_MOST: u64 = 32 * 1024;
 /// Bytes of rows that are moved in one turn.
 const DEFRAGMENT_PER_TURN: usize = 128 << 10;
-/// The shortest time from one defragmentation to the next, in nanoseconds.
-const DEFRAGMENT_EVERY: u64 = 2_000 * MILLISECOND;
+/// The shortest time from one defragmentation to the next.
+const DEFRAGMENT_EVERY: Duration = Duration::from_secs(2);
 /// Defragmentation runs only if the data fit into `limits.memory_bytes` divided by this number. A reader of an older
 /// state keeps the old rows in memory beside their copies.
 const DEFRAGMENT_SHARE: u64 = 8;
@@ -29,14 +29,20 @@ pub(super) struct Publication {
     /// The value of `State::history_steps` when history was reclaimed last.
     history_steps: u64,
     defragmentation: Option<Defragmentation>,
-    /// The start of the last defragmentation in nanoseconds, and the compacted revision at that time.
-    defragmented: (u64, u64),
+    /// The start of the last defragmentation, and the compacted revision at that time.
+    defragmented: (Monotonic, u64),
 }
 
 impl Publication {
     pub(super) fn new(index: Index, state: &State) -> Publication {
         let history_steps = state.history_steps();
-        Publication { index, reclaimed: false, history_steps, defragmentation: None, defragmented: (0, 0) }
+        Publication {
+            index,
+            reclaimed: false,
+            history_steps,
+            defragmentation: None,
+            defragmented: (Monotonic::START, 0),
+        }
     }
 
     /// Whether readers need a new state. If so, the state after `applied` counts as published.
@@ -81,8 +87,8 @@ impl Publication {
         let limits = &environment.options.limits;
         let (began, compacted) = self.defragmented;
         let fits = limits.counted_bytes(committed) <= limits.memory_bytes.unwrap_or(u64::MAX) / DEFRAGMENT_SHARE;
-        if fits && compacted < committed.compacted() && now.nanoseconds >= began.saturating_add(DEFRAGMENT_EVERY) {
-            self.defragmented = (now.nanoseconds, committed.compacted());
+        if fits && compacted < committed.compacted() && now.monotonic() >= began.saturating_add(DEFRAGMENT_EVERY) {
+            self.defragmented = (now.monotonic(), committed.compacted());
             self.defragmentation.get_or_insert_default();
         }
     }

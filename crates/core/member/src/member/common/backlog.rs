@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::fair_queue::FairQueue;
 use super::request::{Flow, REQUEST_COST, Request, Requester, Response, Source, not_leader};
 use crate::ProtocolId;
+use crate::clock::{Duration, Monotonic};
 
 /// The number of request timeouts for which a stream with a dropped request is remembered. The requester ends the
 /// stream within one timeout. The rest covers requests in transit: a connection that is silent for longer is closed.
@@ -40,11 +41,11 @@ pub(in crate::member) struct Backlog {
     begun: usize,
     /// The total size of the waiting requests.
     bytes: usize,
-    /// The streams with a dropped request. `forget` has their expiry times in nanoseconds, the earliest first.
+    /// The streams with a dropped request. `forget` has their expiry times, the earliest first.
     ended: BTreeSet<Source>,
-    forget: VecDeque<(u64, Source)>,
-    /// The time of the next scan for expired requests, in nanoseconds.
-    sweep_at: u64,
+    forget: VecDeque<(Monotonic, Source)>,
+    /// The time of the next scan for expired requests.
+    sweep_at: Monotonic,
 }
 
 /// The requests of one protocol.
@@ -65,8 +66,8 @@ impl Queue {
 }
 
 impl Backlog {
-    /// Adds a request. Periodically drops the requests that are older than `timeout` nanoseconds.
-    pub(in crate::member) fn push(&mut self, request: Request, timeout: u64) {
+    /// Adds a request. Periodically drops the requests that are older than `timeout`.
+    pub(in crate::member) fn push(&mut self, request: Request, timeout: Duration) {
         if request.arrived >= self.sweep_at {
             self.sweep(request.arrived, timeout);
         }
@@ -121,7 +122,7 @@ impl Backlog {
 
     /// The arrival of a protocol's oldest request. Skips flows whose first request has a decided step, because such a
     /// request has no timeout.
-    pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<u64> {
+    pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<Monotonic> {
         let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
         queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
     }
@@ -171,12 +172,12 @@ impl Backlog {
     }
 
     /// Drops the requests that have timed out. A request with a decided step stays until its last step.
-    fn sweep(&mut self, now: u64, timeout: u64) {
+    fn sweep(&mut self, now: Monotonic, timeout: Duration) {
         self.sweep_at = now.saturating_add(timeout / SWEEPS_PER_TIMEOUT);
         while let Some((_, stream)) = self.forget.pop_front_if(|(until, _)| *until < now) {
             self.ended.remove(&stream);
         }
-        let is_old = |request: &Request| request.arrived < now.saturating_sub(timeout) && !request.is_begun();
+        let is_old = |request: &Request| now.since(request.arrived) > timeout && !request.is_begun();
         for old in self.queues.iter_mut().flat_map(|queue| queue.requests.extract(is_old)) {
             self.len -= 1;
             self.bytes -= old.bytes.len();
@@ -195,11 +196,11 @@ mod tests {
     use super::*;
     use crate::StreamId;
 
-    const TIMEOUT: u64 = 1_000;
+    const TIMEOUT: Duration = Duration::from_secs(1);
 
     fn request(number: u64, stream: u64, arrived: u64) -> Request {
         let requester = Requester { member: NodeId(2), number };
-        Request::new(requester, ProtocolId(1), 0, StreamId(stream), Bytes::new(), arrived)
+        Request::new(requester, ProtocolId(1), 0, StreamId(stream), Bytes::new(), Monotonic::from_millis(arrived))
     }
 
     /// Drains the backlog, and returns the numbers of the requests. A refused request's number is negated.
@@ -227,7 +228,7 @@ mod tests {
         // A request of that stream that was delayed in transit is refused as well.
         backlog.push(request(6, 7, 5_000), TIMEOUT);
         assert_eq!(rest(&mut backlog), [-6]);
-        backlog.push(request(7, 7, 5_000 + TIMEOUT * REMEMBERED_TIMEOUTS), TIMEOUT);
+        backlog.push(request(7, 7, 5_000 + TIMEOUT.as_millis() * REMEMBERED_TIMEOUTS), TIMEOUT);
         assert_eq!(rest(&mut backlog), [7], "the ended stream is forgotten");
         assert!(backlog.ended.is_empty() && backlog.forget.is_empty());
     }

@@ -4,7 +4,7 @@ use raft::LogId;
 
 use super::diary::writer::DiaryWriter;
 use super::event::MemberEffects;
-use crate::clock::AwakeClock;
+use crate::clock::{AwakeClock, Duration};
 use crate::message::LeaderRequest;
 use crate::{DiaryKind, MemberOptions, Now, Protocols};
 
@@ -24,7 +24,7 @@ pub(in crate::member) struct Environment {
     pub(in crate::member) status_due: bool,
     /// Work is left over from this turn, so the next turn is due at once.
     pub(in crate::member) needs_next_turn: bool,
-    request_timeout: u64,
+    request_timeout: Duration,
 }
 
 impl Environment {
@@ -44,13 +44,13 @@ impl Environment {
             effects: MemberEffects::default(),
             status_due: true,
             needs_next_turn: false,
-            request_timeout: u64::try_from(options.limits.request_timeout.as_nanos()).unwrap_or(u64::MAX),
+            request_timeout: Duration::from(options.limits.request_timeout),
             options,
         }
     }
 
-    /// How long a request may wait for its response, in nanoseconds.
-    pub(in crate::member) fn request_timeout(&self) -> u64 {
+    /// How long a request may wait for its response.
+    pub(in crate::member) fn request_timeout(&self) -> Duration {
         self.request_timeout
     }
 

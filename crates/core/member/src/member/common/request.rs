@@ -5,6 +5,7 @@ use std::hash::Hash;
 use bytes::Bytes;
 use raft::NodeId;
 
+use crate::clock::Monotonic;
 use crate::message::{Decline, LeaderResponse};
 use crate::{ProtocolId, StreamId};
 
@@ -37,10 +38,10 @@ pub(in crate::member) struct Request {
     pub(in crate::member) protocol: ProtocolId,
     pub(in crate::member) flow: Flow,
     pub(in crate::member) bytes: Bytes,
-    /// When the request arrived, in nanoseconds.
-    pub(in crate::member) arrived: u64,
-    /// When its first step began, in nanoseconds. Only traces show it.
-    pub(in crate::member) began: Option<u64>,
+    /// When the request arrived.
+    pub(in crate::member) arrived: Monotonic,
+    /// When its first step began. Only traces show it.
+    pub(in crate::member) began: Option<Monotonic>,
     /// The position at which the protocol continues a request of several steps. Empty before the first step.
     pub(in crate::member) cursor: Bytes,
     /// See [`crate::Protocol::is_urgent`].
@@ -54,7 +55,7 @@ impl Request {
         client: u64,
         stream: StreamId,
         bytes: Bytes,
-        arrived: u64,
+        arrived: Monotonic,
     ) -> Request {
         let flow = Flow::of(client, stream);
         Request { requester, protocol, flow, bytes, arrived, began: None, cursor: Bytes::new(), is_urgent: false }

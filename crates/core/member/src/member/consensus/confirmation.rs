@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use raft::{Envelope, Message, NodeId, Raft, Role, SoftState};
 
 use super::stalls::Stalls;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
 use crate::{Batch, Now};
@@ -16,10 +17,10 @@ use crate::{Batch, Now};
 /// Rounds of confirmation. A round ends, and the next one begins, when a majority has responded.
 #[derive(Default)]
 pub(super) struct Confirmation {
-    /// The start of the last completed round, in nanoseconds.
-    confirmed: u64,
-    /// The start of the current round, in nanoseconds.
-    began: u64,
+    /// The start of the last completed round.
+    confirmed: Monotonic,
+    /// The start of the current round.
+    began: Monotonic,
     /// The peers that have responded in the current round.
     answered: BTreeSet<NodeId>,
 }
@@ -27,27 +28,31 @@ pub(super) struct Confirmation {
 impl Confirmation {
     /// The votes of its election confirm a new leader.
     pub(super) fn of_new_leader(now: Now) -> Confirmation {
-        Confirmation { confirmed: now.nanoseconds, began: now.nanoseconds, answered: BTreeSet::new() }
+        Confirmation { confirmed: now.monotonic(), began: now.monotonic(), answered: BTreeSet::new() }
     }
 
-    /// The time until which this member may act as leader towards other processes, in nanoseconds. 0 if it does not
-    /// lead.
+    /// The time until which this member may act as leader towards other processes.
     pub(super) fn confirmed_until(
         &self,
         environment: &Environment,
         raft: &Raft<Batch>,
         soft_state: &SoftState,
         stalls: &Stalls,
-    ) -> u64 {
+    ) -> Monotonic {
         if soft_state.role != Role::Leader {
-            return 0;
+            return Monotonic::START;
         }
+
+        // The only voter cannot be replaced.
         if is_majority_with(environment, raft, &BTreeSet::new()) {
-            return u64::MAX;
+            return Monotonic::NEVER;
         }
-        let pacing = environment.options.pacing();
-        let allowance = stalls.allowance_milliseconds(pacing).saturating_mul(crate::clock::MILLISECOND);
-        self.confirmed.saturating_add(pacing.election_min).saturating_add(allowance)
+
+        // The followers that confirmed this leader wait for an election timeout before they campaign. Recent stalls
+        // extend that timeout.
+        let timeouts = environment.options.timeouts();
+        let allowance = Duration::from_millis(stalls.allowance_milliseconds(timeouts));
+        self.confirmed.saturating_add(timeouts.election_min).saturating_add(allowance)
     }
 
     /// Counts a Raft message for the current round, if it is a follower's response in this leader's term.
@@ -60,19 +65,29 @@ impl Confirmation {
         from: NodeId,
         envelope: &Envelope<Batch>,
     ) {
+        // A response of another term, or to another role, says nothing about this leadership.
+        if soft_state.role != Role::Leader || envelope.term != soft_state.term {
+            return;
+        }
+
+        // A follower that rejects entries lacks earlier ones, but it accepts this leader.
         let follows = matches!(
             envelope.message,
             Message::HeartbeatResponse { .. } | Message::AppendAccepted { .. } | Message::AppendRejected { .. }
         );
-        if !follows || soft_state.role != Role::Leader || envelope.term != soft_state.term {
+        if !follows {
             return;
         }
+
         self.answered.insert(from);
-        if is_majority_with(environment, raft, &self.answered) {
-            let confirmed = std::mem::replace(&mut self.began, now.nanoseconds);
-            self.confirmed = confirmed;
-            self.answered.clear();
+        if !is_majority_with(environment, raft, &self.answered) {
+            return;
         }
+
+        // The round's first response may have arrived at its very start, so the majority is known only for that time.
+        self.confirmed = self.began;
+        self.began = now.monotonic();
+        self.answered.clear();
     }
 }
 

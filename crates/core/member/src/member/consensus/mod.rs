@@ -18,6 +18,7 @@ use self::conflict::{CommitGuard, Conflict};
 use self::durability_gate::DurabilityGate;
 use self::log_memory::{announce_held, is_disk_behind, trim_log_memory, window_bytes};
 use self::stalls::Stalls;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
 use crate::release::FeatureLevel;
@@ -114,9 +115,9 @@ impl Consensus {
         self.soft_state = soft_state;
     }
 
-    /// The time of the next timer event, in nanoseconds.
-    pub(super) fn next_timer(&self) -> u64 {
-        self.timers.next()
+    /// The time of the next timer event.
+    pub(super) fn next_timer(&self) -> Monotonic {
+        Monotonic::from_nanos(self.timers.next())
     }
 
     /// Takes the next timer event that is due.
@@ -180,7 +181,7 @@ impl Consensus {
     }
 
     /// See [`Confirmation::confirmed_until`].
-    pub(super) fn confirmed_until(&self, environment: &Environment) -> u64 {
+    pub(super) fn confirmed_until(&self, environment: &Environment) -> Monotonic {
         self.confirmation.confirmed_until(environment, &self.raft, &self.soft_state, &self.stalls)
     }
 
@@ -198,7 +199,7 @@ impl Consensus {
 
     /// The time that recent process stalls add to the election timeout.
     pub(super) fn allowance_milliseconds(&self, environment: &Environment) -> u64 {
-        self.stalls.allowance_milliseconds(environment.options.pacing())
+        self.stalls.allowance_milliseconds(environment.options.timeouts())
     }
 
     /// See [`Stalls::check_own_stall`].
@@ -212,7 +213,7 @@ impl Consensus {
     }
 
     /// See [`Stalls::check_stall`].
-    pub(super) fn check_stall(&mut self, environment: &mut Environment, now: Now, stall: u64, of: NodeId) {
+    pub(super) fn check_stall(&mut self, environment: &mut Environment, now: Now, stall: Duration, of: NodeId) {
         self.stalls.check_stall(environment, &mut self.timers, now, stall, of);
     }
 

@@ -5,46 +5,46 @@
 //! leader whose connection stayed open. The allowance is the longest recent stall, up to `timing.election_min`, and decays
 //! over time. It does not delay the election after a crash, because a broken connection starts that election.
 
-use raft::{NodeId, SoftState, TimerSettings, Timers};
+use raft::{NodeId, SoftState, Timers};
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic, Timeouts};
 use crate::member::common::environment::Environment;
 use crate::{DiaryKind, Now};
 
-/// The allowance halves after this time, in nanoseconds.
-const HALF_LIFE: u64 = 60_000 * MILLISECOND;
-/// Shorter delays are skipped early, because the check runs for every message. In nanoseconds.
-const STALL_MIN: u64 = 10 * MILLISECOND;
+/// The allowance halves after this time.
+const HALF_LIFE: Duration = Duration::from_secs(60);
+/// Shorter delays are skipped early, because the check runs for every message.
+const STALL_MIN: Duration = Duration::from_millis(10);
 /// The number of missed heartbeats that counts as a stall.
 const HEARTBEATS_MISSED: u64 = 3;
 
 /// Stalls that this member measured.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stalls {
-    /// The length of the longest recent stall, and the time of its measurement, in nanoseconds.
-    longest: (u64, u64),
-    /// The start of the latest turn, in nanoseconds.
-    turn: u64,
+    /// The length of the longest recent stall, and the time of its measurement.
+    longest: (Duration, Monotonic),
+    /// The start of the latest turn.
+    turn: Monotonic,
     /// The leader, and the time of its last message.
-    leader: Option<(NodeId, u64)>,
+    leader: Option<(NodeId, Monotonic)>,
     /// The previous leader, if it is still connected, and the time of its last message.
-    former: Option<(NodeId, u64)>,
-    /// The allowance that was last noted in the diary, in nanoseconds.
-    reported_allowance: u64,
+    former: Option<(NodeId, Monotonic)>,
+    /// The allowance that was last noted in the diary.
+    reported_allowance: Duration,
 }
 
 impl Stalls {
-    /// Records the start of a turn that was due at `deadline`. Returns its delay, in nanoseconds.
-    fn turn(&mut self, now: u64, deadline: u64) -> u64 {
+    /// Records the start of a turn that was due at `deadline`. Returns its delay.
+    fn turn(&mut self, now: Monotonic, deadline: Monotonic) -> Duration {
         let before = std::mem::replace(&mut self.turn, now);
-        now.saturating_sub(deadline.max(before))
+        now.since(deadline.max(before))
     }
 
-    /// Records a peer's message. Returns the nanoseconds of silence before it if the peer is the current or previous
-    /// leader, and otherwise 0.
-    fn heard(&mut self, now: u64, from: NodeId, leader: Option<NodeId>) -> u64 {
-        let silence = |one: Option<(NodeId, u64)>| one.filter(|(id, _)| *id == from).map(|(_, at)| now - at.min(now));
-        let silent = silence(self.leader).max(silence(self.former)).unwrap_or(0);
+    /// Records a peer's message. Returns the silence before it if the peer is the current or previous
+    /// leader, and otherwise zero.
+    fn heard(&mut self, now: Monotonic, from: NodeId, leader: Option<NodeId>) -> Duration {
+        let silence = |one: Option<(NodeId, Monotonic)>| one.filter(|(id, _)| *id == from).map(|(_, at)| now.since(at));
+        let silent = silence(self.leader).max(silence(self.former)).unwrap_or_default();
         if self.former.is_some_and(|(id, _)| id == from) {
             self.former = None;
         }
@@ -64,28 +64,28 @@ impl Stalls {
     }
 
     /// Keeps a stall as `longest`, if it spans [`HEARTBEATS_MISSED`] heartbeats and reaches the current allowance.
-    fn note(&mut self, now: u64, stall: u64, timing: TimerSettings) {
+    fn note(&mut self, now: Monotonic, stall: Duration, timing: Timeouts) {
         if stall >= timing.heartbeat.saturating_mul(HEARTBEATS_MISSED) && stall >= self.allowance(now, timing) {
             self.longest = (stall, now);
         }
     }
 
     /// The allowance of the newest turn, in milliseconds.
-    pub(super) fn allowance_milliseconds(&self, timing: TimerSettings) -> u64 {
-        self.allowance(self.turn, timing) / MILLISECOND
+    pub(super) fn allowance_milliseconds(&self, timing: Timeouts) -> u64 {
+        self.allowance(self.turn, timing).as_millis()
     }
 
-    /// The current allowance, in nanoseconds.
-    fn allowance(&self, now: u64, timing: TimerSettings) -> u64 {
+    /// The current allowance.
+    fn allowance(&self, now: Monotonic, timing: Timeouts) -> Duration {
         let (longest, at) = self.longest;
-        let halvings = u32::try_from(now.saturating_sub(at) / HALF_LIFE).unwrap_or(u32::MAX);
-        let left = longest.min(timing.election_min).checked_shr(halvings).unwrap_or(0);
-        if left < timing.heartbeat { 0 } else { left }
+        let halvings = u32::try_from(now.since(at) / HALF_LIFE).unwrap_or(u32::MAX);
+        let left = Duration::from_nanos(longest.min(timing.election_min).as_nanos().checked_shr(halvings).unwrap_or(0));
+        if left < timing.heartbeat { Duration::ZERO } else { left }
     }
 
     /// Counts the delay of the current turn as a stall of this member.
     pub(super) fn check_own_stall(&mut self, environment: &mut Environment, timers: &mut Timers, now: Now) {
-        let stall = self.turn(now.nanoseconds, timers.next());
+        let stall = self.turn(now.monotonic(), Monotonic::from_nanos(timers.next()));
         self.check_stall(environment, timers, now, stall, environment.options.id);
     }
 
@@ -98,41 +98,41 @@ impl Stalls {
         now: Now,
         peer: NodeId,
     ) {
-        let silent = self.heard(now.nanoseconds, peer, soft_state.leader);
+        let silent = self.heard(now.monotonic(), peer, soft_state.leader);
         if silent >= STALL_MIN {
             self.check_stall(
                 environment,
                 timers,
                 now,
-                silent.saturating_sub(environment.options.pacing().heartbeat),
+                silent.saturating_sub(environment.options.timeouts().heartbeat),
                 peer,
             );
         }
     }
 
-    /// Records that the member `of` stalled for `stall` nanoseconds, and updates the allowance in the timers.
+    /// Records that the member `of` stalled for `stall`, and updates the allowance in the timers.
     pub(super) fn check_stall(
         &mut self,
         environment: &mut Environment,
         timers: &mut Timers,
         now: Now,
-        stall: u64,
+        stall: Duration,
         of: NodeId,
     ) {
-        if stall < STALL_MIN && self.longest.0 == 0 {
+        if stall < STALL_MIN && self.longest.0 == Duration::ZERO {
             return;
         }
-        let timing = environment.options.pacing();
-        self.note(now.nanoseconds, stall, timing);
-        let allowance = self.allowance(now.nanoseconds, timing);
-        timers.allow(allowance);
-        if allowance == 0 {
-            self.reported_allowance = 0;
+        let timing = environment.options.timeouts();
+        self.note(now.monotonic(), stall, timing);
+        let allowance = self.allowance(now.monotonic(), timing);
+        timers.allow(allowance.as_nanos());
+        if allowance == Duration::ZERO {
+            self.reported_allowance = Duration::ZERO;
         } else if allowance > self.reported_allowance.saturating_add(self.reported_allowance / 4) {
             self.reported_allowance = allowance;
             environment.status_due = true;
-            let longer = allowance / MILLISECOND;
-            let stall_milliseconds = stall / MILLISECOND;
+            let longer = allowance.as_millis();
+            let stall_milliseconds = stall.as_millis();
             let name = environment.diary.name(of);
             let text = format!("election timeout extended by {longer} ms: {name} paused for {stall_milliseconds} ms");
             environment.diary.note(DiaryKind::Patience, text);
@@ -149,32 +149,45 @@ mod tests {
 
     #[test]
     fn the_allowance_follows_the_longest_stall_is_bounded_and_decays() {
-        let timing = TimerSettings::default();
+        let timing = Timeouts {
+            heartbeat: Duration::from_millis(50),
+            election_min: Duration::from_millis(500),
+            election_max: Duration::from_millis(1_000),
+        };
+        let start = Monotonic::START;
         let mut stalls = Stalls::default();
-        let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing) / MILLISECOND;
-        stalls.note(0, 2 * timing.heartbeat, timing);
-        assert_eq!(allowance(&stalls, 0), 0, "two missed heartbeats are no stall");
-        stalls.note(0, 280 * MILLISECOND, timing);
-        stalls.note(1, 200 * MILLISECOND, timing);
-        assert_eq!(allowance(&stalls, 2), 280);
-        assert_eq!(allowance(&stalls, HALF_LIFE), 140);
-        assert_eq!(allowance(&stalls, 4 * HALF_LIFE), 0, "an allowance below one heartbeat is dropped");
-        stalls.note(0, u64::MAX, timing);
-        assert_eq!(allowance(&stalls, 0), timing.election_min / MILLISECOND);
-        assert_eq!(allowance(&stalls, u64::MAX), 0);
+        let allowance = |stalls: &Stalls, now| stalls.allowance(now, timing).as_millis();
+        stalls.note(start, timing.heartbeat * 2, timing);
+        assert_eq!(allowance(&stalls, start), 0, "two missed heartbeats are no stall");
+        stalls.note(start, Duration::from_millis(280), timing);
+        stalls.note(Monotonic::from_millis(1), Duration::from_millis(200), timing);
+        assert_eq!(allowance(&stalls, Monotonic::from_millis(2)), 280);
+        assert_eq!(allowance(&stalls, start + HALF_LIFE), 140);
+        assert_eq!(allowance(&stalls, start + HALF_LIFE * 4), 0, "an allowance below one heartbeat is dropped");
+        stalls.note(start, Duration::MAX, timing);
+        assert_eq!(allowance(&stalls, start), timing.election_min.as_millis());
+        assert_eq!(allowance(&stalls, Monotonic::NEVER), 0);
     }
 
     #[test]
     fn only_the_silence_of_a_connected_leader_counts() {
         let mut stalls = Stalls::default();
-        assert_eq!(stalls.heard(10, LEADER, Some(LEADER)), 0);
-        assert_eq!(stalls.heard(11, NEXT, Some(LEADER)), 0);
-        assert_eq!(stalls.heard(60, LEADER, Some(LEADER)), 50);
+        assert_eq!(stalls.heard(Monotonic::from_millis(10), LEADER, Some(LEADER)).as_millis(), 0);
+        assert_eq!(stalls.heard(Monotonic::from_millis(11), NEXT, Some(LEADER)).as_millis(), 0);
+        assert_eq!(stalls.heard(Monotonic::from_millis(60), LEADER, Some(LEADER)).as_millis(), 50);
         // The leader is deposed during its stall, and then resumes.
-        assert_eq!(stalls.heard(700, NEXT, Some(NEXT)), 0);
-        assert_eq!(stalls.heard(900, LEADER, Some(NEXT)), 840);
-        assert_eq!(stalls.heard(5_000, LEADER, Some(NEXT)), 0, "a former leader sends no heartbeats");
+        assert_eq!(stalls.heard(Monotonic::from_millis(700), NEXT, Some(NEXT)).as_millis(), 0);
+        assert_eq!(stalls.heard(Monotonic::from_millis(900), LEADER, Some(NEXT)).as_millis(), 840);
+        assert_eq!(
+            stalls.heard(Monotonic::from_millis(5_000), LEADER, Some(NEXT)).as_millis(),
+            0,
+            "a former leader sends no heartbeats"
+        );
         stalls.lost(NEXT);
-        assert_eq!(stalls.heard(9_000, NEXT, Some(NEXT)), 0, "the peer may have restarted");
+        assert_eq!(
+            stalls.heard(Monotonic::from_millis(9_000), NEXT, Some(NEXT)).as_millis(),
+            0,
+            "the peer may have restarted"
+        );
     }
 }

@@ -198,7 +198,7 @@ impl Member {
             {
                 self.leader.keep_for_later(
                     &self.environment,
-                    Request::new(requester, protocol, client, stream, request, now.nanoseconds),
+                    Request::new(requester, protocol, client, stream, request, now.monotonic()),
                 );
             }
             _ => send_response(
@@ -229,11 +229,11 @@ impl Member {
     }
 
     fn tick(&mut self, now: Now) {
-        let late = now.nanoseconds.saturating_sub(self.consensus.next_timer());
-        if self.leader.is_active() && late > self.environment.options.pacing().heartbeat {
+        let late = now.monotonic().since(self.consensus.next_timer());
+        if self.leader.is_active() && late > self.environment.options.timeouts().heartbeat {
             self.leader.note_late_heartbeat();
         }
-        if self.consensus.next_timer() <= now.nanoseconds {
+        if self.consensus.next_timer() <= now.monotonic() {
             // An event of this turn may have reset the timers, such as a message from the leader or a granted vote.
             let effects = self.drain_raft(0);
             self.handle_raft_effects(now, effects);
@@ -262,15 +262,15 @@ impl Member {
                 self.consensus.step(timer.into());
             }
         }
-        if now.nanoseconds >= self.upkeep_at {
+        if now.monotonic() >= self.upkeep_at {
             self.upkeep(now);
         }
     }
 
     /// The periodic checks, once in every heartbeat interval.
     fn upkeep(&mut self, now: Now) {
-        self.upkeep_at = now.nanoseconds.saturating_add(self.environment.options.pacing().heartbeat);
-        self.requests.forwarder.expire(now.nanoseconds);
+        self.upkeep_at = now.monotonic().saturating_add(self.environment.options.timeouts().heartbeat);
+        self.requests.forwarder.expire(now.monotonic());
         self.repair.digests.send_digest(
             &mut self.environment,
             &self.connections,
@@ -281,7 +281,7 @@ impl Member {
         let check = self.repair.digests.check_mismatch_timeout(&self.consensus, now);
         self.hash_checked(now, check);
         if let Some(request) = self.cluster.state.introduce_itself(&self.environment, &self.consensus, now) {
-            self.requests.forwarder.post_without_reply(now.nanoseconds, request);
+            self.requests.forwarder.post_without_reply(now.monotonic(), request);
         }
         self.repair.state.ask_for_state(&mut self.environment, &self.consensus, &self.connections, &self.machine, now);
         self.check_disk_space(now);
@@ -301,7 +301,7 @@ impl Member {
         self.environment.diary.written(ticket);
         self.progress.note_written(&mut self.environment, &mut self.consensus, now, ticket);
         if let Some(leading) = self.leader.active_mut() {
-            leading.times_mut().written(ticket, now.nanoseconds);
+            leading.times_mut().written(ticket, now.monotonic());
         }
         self.consensus.written(ticket);
     }

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use raft::{Raft, Recovered};
 use state::State;
 
+use crate::clock::Monotonic;
 use crate::join::JoinRequest;
 use crate::member::apply::StateMachine;
 use crate::member::common::diary::writer::role_of;
@@ -49,8 +50,8 @@ use crate::{Batch, Finding, FindingKind, MemberOptions, Now, Protocol, Protocols
 pub struct Member {
     environment: Environment,
     random: Random,
-    /// The time of the next periodic checks, in nanoseconds. No other timer fires on a follower that gets heartbeats.
-    upkeep_at: u64,
+    /// The time of the next periodic checks. No other timer fires on a follower that gets heartbeats.
+    upkeep_at: Monotonic,
     connections: Connections,
     lease_ages: LeaseAges,
     machine: StateMachine,
@@ -87,7 +88,7 @@ impl Member {
         let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
         Member {
             random,
-            upkeep_at: now.nanoseconds,
+            upkeep_at: now.monotonic(),
             connections,
             lease_ages: LeaseAges::new(&environment.protocols),
             machine: StateMachine::new(state, consensus.raft().applied()),
@@ -111,14 +112,15 @@ impl Member {
         }
         let keeps_leases =
             self.leader.active().map_or(self.machine.state().lease_count() > 0, LeaderState::keeps_leases);
-        let clock_deadline = if keeps_leases { self.environment.clock.look_again_at() } else { u64::MAX };
-        let next_entry_at = self.leader.gathers_until().unwrap_or(u64::MAX);
+        let clock_deadline = if keeps_leases { self.environment.clock.look_again_at() } else { Monotonic::NEVER };
+        let next_entry_at = self.leader.gathers_until().unwrap_or(Monotonic::NEVER);
         self.consensus
             .next_timer()
             .min(self.upkeep_at)
             .min(clock_deadline)
             .min(next_entry_at)
             .min(self.cluster.state.retires_at())
+            .as_nanos()
     }
 
     /// The protocols that this member serves.
@@ -247,13 +249,13 @@ impl Member {
     /// Until when this member may act as leader towards other processes, in nanoseconds. 0 if it does not lead.
     #[must_use]
     pub fn confirmed_until(&self) -> u64 {
-        self.consensus.confirmed_until(&self.environment)
+        self.consensus.confirmed_until(&self.environment).as_nanos()
     }
 
     /// Records when the effects of the last drain were carried out, in nanoseconds. Only traces use this time.
     pub fn turn_ended(&mut self, nanoseconds: u64) {
         if let Some(leading) = self.leader.active_mut() {
-            leading.times_mut().turn_ended(nanoseconds);
+            leading.times_mut().turn_ended(Monotonic::from_nanos(nanoseconds));
         }
     }
 

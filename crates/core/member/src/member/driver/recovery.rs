@@ -4,6 +4,7 @@ use raft::{Entries, Fetch, Index, Input, Reader, SnapshotMeta};
 use state::State;
 
 use super::Member;
+use crate::clock::Monotonic;
 use crate::member::consensus::conflict::Conflict;
 use crate::member::repair::digests::{Claim, Divergence, HashCheck};
 use crate::{Batch, DiaryKind, Now, Reason};
@@ -181,7 +182,7 @@ impl Member {
             self.leader.is_active(),
         );
         if is_new {
-            self.give_up_state(now, now.nanoseconds);
+            self.give_up_state(now, now.monotonic());
         }
     }
 
@@ -203,8 +204,8 @@ impl Member {
         self.storage.snapshots.abandon();
     }
 
-    /// Abandons this member's state. From `ask_at` on, in nanoseconds, the member requests the leader's snapshot.
-    fn give_up_state(&mut self, now: Now, ask_at: u64) {
+    /// Abandons this member's state. From `ask_at` on, the member requests the leader's snapshot.
+    fn give_up_state(&mut self, now: Now, ask_at: Monotonic) {
         self.stop_serving(now);
         self.repair.state.give_up(ask_at);
         if self.leader.is_active() {

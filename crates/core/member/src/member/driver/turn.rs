@@ -17,33 +17,19 @@ const ENTRIES_PER_TURN: usize = 4;
 impl Member {
     /// Ends the turn, and returns all effects since the last drain.
     pub fn drain(&mut self, now: Now) -> MemberEffects {
-        // One room can create work for another: an election releases requests, and a request becomes an entry. So the
-        // loop below runs until Raft has no more effects.
         self.environment.needs_next_turn = false;
         self.leader.begin_turn();
         self.requests.set_now(now);
+
         // This turn's keepalives count before any lease expires.
         if self.requests.take_keepalive() {
             self.forward_to_leader(now);
         }
         self.expire_leases(now);
-        let mut apply_budget = self.environment.applied_per_turn();
-        loop {
-            self.forward_to_leader(now);
-            self.lead(now);
-            let effects = self.drain_raft(apply_budget);
-            if effects.is_empty() {
-                break;
-            }
-            if !effects.apply.is_empty() || self.machine.is_preparing() {
-                apply_budget = 0;
-            }
-            self.handle_raft_effects(now, effects);
-        }
-        let positions = self.consensus.raft().positions();
-        self.environment.needs_next_turn |=
-            positions.applied < positions.commit && self.consensus.raft().unapplied().next().is_some();
+
+        self.run_raft(now);
         self.machine.apply_announced(&mut self.environment, &self.connections, now, self.consensus.soft_state().leader);
+
         self.continue_repair(now);
         self.repair.log.continue_log_repair(
             &mut self.environment,
@@ -53,6 +39,8 @@ impl Member {
             &self.progress,
             now,
         );
+
+        // These steps follow the log and the state, which no longer change in this turn.
         self.consensus.trim_log_memory(&mut self.environment, self.machine.applied());
         self.consensus.open_gate(&mut self.environment);
         self.cluster.state.follow_membership(&mut self.environment, &self.consensus, self.repair.log.ensemble_id());
@@ -65,13 +53,18 @@ impl Member {
             self.repair.state.is_under_way(),
         );
         self.environment.effects.send.extend(self.environment.diary.pings());
+
         self.publish();
         self.reclaim();
         self.defragment();
+
+        // A removed member fails its waiting requests before the flush, so that their clients hear of it in this turn.
         if self.cluster.state.retire(&mut self.environment, now) {
             self.requests.forwarder.stop(&Reason::Stopping);
         }
         self.requests.flush(&mut self.environment);
+
+        // The reports come last, so that they show the whole turn.
         self.reports.explain_quota_refusals(&mut self.environment, &self.machine, now);
         name_unknown_protocols(&mut self.environment);
         if self.reports.take_status_due(&mut self.environment, now) {
@@ -79,6 +72,33 @@ impl Member {
         }
         self.environment.effects.diary = self.environment.diary.take();
         std::mem::take(&mut self.environment.effects)
+    }
+
+    /// Runs until Raft has no more effects. One room can create work for another: an election releases requests, and a
+    /// request becomes an entry.
+    fn run_raft(&mut self, now: Now) {
+        let mut apply_budget = self.environment.applied_per_turn();
+        loop {
+            self.forward_to_leader(now);
+            self.lead(now);
+
+            let effects = self.drain_raft(apply_budget);
+            if effects.is_empty() {
+                break;
+            }
+
+            // A turn applies only one batch of entries, so that a long backlog delays no heartbeat.
+            if !effects.apply.is_empty() || self.machine.is_preparing() {
+                apply_budget = 0;
+            }
+            self.handle_raft_effects(now, effects);
+        }
+
+        // The rest of the committed entries must not wait for the next event.
+        let positions = self.consensus.raft().positions();
+        if positions.applied < positions.commit && self.consensus.raft().unapplied().next().is_some() {
+            self.environment.needs_next_turn = true;
+        }
     }
 
     /// Takes Raft's effects, with up to `apply_budget` bytes to apply. An active leader has no such limit, because
@@ -133,7 +153,7 @@ impl Member {
         let Some(leading) = self.leader.active_mut() else { return };
         match leader_request {
             LeaderRequest::Decide { protocol, client, stream, request } => {
-                let request = Request::new(requester, protocol, client, stream, request, now.nanoseconds);
+                let request = Request::new(requester, protocol, client, stream, request, now.monotonic());
                 let request = Request { is_urgent, ..request };
                 let admission = cluster.upgrade.admit(environment, consensus, connections, &cluster.state, request);
                 match admission {

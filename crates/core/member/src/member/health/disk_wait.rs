@@ -4,18 +4,19 @@ use raft::{Input, Ticket};
 
 use super::timeouts::{contact_timeout, long_stall_timeout};
 use crate::Now;
+use crate::clock::{Awake, Duration};
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 
-/// The log's unfinished writes. Times are nanoseconds of the awake clock, which excludes this process's pauses.
+/// The log's unfinished writes.
 #[derive(Default)]
 pub(super) struct DiskWait {
     /// The time since which the log has work and has finished no write.
-    writing_since: Option<u64>,
+    writing_since: Option<Awake>,
     /// The newest write that was passed to the log.
     newest_write: Ticket,
     /// The earliest time for the next attempt to hand over.
-    hand_over_at: u64,
+    hand_over_at: Awake,
 }
 
 impl DiskWait {
@@ -35,7 +36,7 @@ impl DiskWait {
     ) {
         // An election needs the disks of a quorum. If its timeout is shorter than their writes, it never ends.
         if consensus.soft_state().leader.is_none()
-            && self.disk_wait(environment) >= environment.options.pacing().election_min
+            && self.disk_wait(environment) >= environment.options.timeouts().election_min
         {
             consensus.check_stall(environment, now, self.disk_wait(environment), environment.options.id);
         }
@@ -52,14 +53,14 @@ impl DiskWait {
             self.disk_wait(environment) >= contact_timeout(environment) && consensus.is_disk_behind(environment);
 
         if awake >= self.hand_over_at && (delays_clients || self.is_stalled(environment, consensus)) {
-            self.hand_over_at = awake + environment.options.pacing().election_min;
+            self.hand_over_at = awake + environment.options.timeouts().election_min;
             consensus.step(Input::DiskStalled);
         }
     }
 
     /// The time for which the log has had work and has finished no write.
-    pub(super) fn disk_wait(&self, environment: &Environment) -> u64 {
-        self.writing_since.map_or(0, |since| environment.clock.awake() - since)
+    pub(super) fn disk_wait(&self, environment: &Environment) -> Duration {
+        self.writing_since.map_or(Duration::ZERO, |since| environment.clock.awake() - since)
     }
 
     pub(super) fn is_writing(&self) -> bool {

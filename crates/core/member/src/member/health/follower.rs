@@ -1,11 +1,10 @@
 //! A follower's or learner's check of whether it can serve current data.
-//!
-//! Times are nanoseconds of the awake clock, which excludes this process's pauses.
 
 use raft::{Envelope, Index, LogId, Message, Role};
 
 use super::disk_wait::DiskWait;
 use super::timeouts::{allowance, contact_timeout, leader_timeout, long_stall_timeout, stall_timeout};
+use crate::clock::Awake;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::{DiaryKind, PeerMessage};
@@ -14,15 +13,15 @@ use crate::{DiaryKind, PeerMessage};
 #[derive(Default)]
 struct LeaderContact {
     /// The arrival of the leader's last heartbeat, entries or commit index.
-    heard_at: u64,
+    heard_at: Awake,
     /// The arrival of the last part of a long message or of a snapshot.
-    received_at: Option<u64>,
+    received_at: Option<Awake>,
     /// The time since which the leader reports that this member's messages do not reach it.
-    missed_since: Option<u64>,
+    missed_since: Option<Awake>,
 }
 
 impl LeaderContact {
-    fn new(awake: u64) -> LeaderContact {
+    fn new(awake: Awake) -> LeaderContact {
         LeaderContact { heard_at: awake, ..LeaderContact::default() }
     }
 }
@@ -34,11 +33,11 @@ struct Lag {
     /// The highest commit index that a leader has announced.
     commit: Index,
     /// The *goal*: a committed index that this member must apply in time, and the time at which the goal was set.
-    goal: Option<(Index, u64)>,
+    goal: Option<(Index, Awake)>,
     /// The end of the log and the applied index at the last progress.
     position: (LogId, Index),
     /// The last time at which this member made progress, or could not be expected to.
-    moved_at: u64,
+    moved_at: Awake,
     /// Whether this member has stopped serving because of the lag.
     is_behind: bool,
 }
@@ -52,7 +51,7 @@ pub(super) struct FollowerProgress {
 
 impl FollowerProgress {
     /// The term or the leader has changed. The lag ends only if this member is the new leader.
-    pub(super) fn restart(&mut self, awake: u64, leads: bool) {
+    pub(super) fn restart(&mut self, awake: Awake, leads: bool) {
         self.contact = LeaderContact::new(awake);
         if leads {
             self.lag = Lag::default();
@@ -60,12 +59,12 @@ impl FollowerProgress {
     }
 
     /// A part of a long message or of a snapshot has arrived from the leader.
-    pub(super) fn receiving(&mut self, awake: u64) {
+    pub(super) fn receiving(&mut self, awake: Awake) {
         self.contact.received_at = Some(awake);
     }
 
     /// Records whether the leader reports that this member's messages do not reach it.
-    pub(super) fn missed(&mut self, is_missed: bool, awake: u64) {
+    pub(super) fn missed(&mut self, is_missed: bool, awake: Awake) {
         self.contact.missed_since = is_missed.then(|| self.contact.missed_since.unwrap_or(awake));
     }
 
@@ -87,7 +86,7 @@ impl FollowerProgress {
 
     /// Whether data from the leader are arriving, or are being written to the disk.
     pub(super) fn is_taking_entries(&self, environment: &Environment, consensus: &Consensus, disk: &DiskWait) -> bool {
-        let is_recent = |at: u64| environment.clock.awake() - at < contact_timeout(environment);
+        let is_recent = |at: Awake| environment.clock.awake() - at < contact_timeout(environment);
         let is_writing = disk.is_writing() && !disk.is_stalled(environment, consensus);
         is_writing || self.contact.received_at.is_some_and(is_recent)
     }
@@ -98,6 +97,7 @@ impl FollowerProgress {
         let awake = environment.clock.awake();
         let timeout = stall_timeout(environment, consensus);
         let positions = consensus.raft().positions();
+
         // The other members commit without this one, so its clients need not wait for a slow disk.
         let is_disk_slow = disk.disk_wait(environment) >= contact_timeout(environment);
         let is_working = (self.is_taking_entries(environment, consensus, disk) && !is_disk_slow)
@@ -106,25 +106,30 @@ impl FollowerProgress {
         let has_contact = consensus.soft_state().leader.is_some() && !self.is_leader_silent(environment, consensus);
         // A slow link has many short silences. Only a long silence resets the goal.
         let is_alone = awake - self.contact.heard_at >= long_stall_timeout(environment, consensus);
+
+        // Time counts as a stall only while this member has a goal and a leader, and does nothing.
         let lag = &mut self.lag;
         let position = (positions.last, positions.applied);
-        let was_behind = lag.is_behind;
-        if std::mem::replace(&mut lag.position, position) != position
-            || is_working
-            || !has_contact
-            || lag.goal.is_none()
-        {
+        if lag.position != position || is_working || !has_contact || lag.goal.is_none() {
             lag.moved_at = awake;
         }
-        if lag.goal.is_none_or(|(goal, _)| goal <= positions.applied) {
-            lag.goal = (positions.applied < lag.commit).then_some((lag.commit, awake));
+        lag.position = position;
+
+        let was_behind = lag.is_behind;
+        let has_reached_goal = lag.goal.is_none_or(|(goal, _)| goal <= positions.applied);
+        if has_reached_goal && positions.applied >= lag.commit {
+            lag.goal = None;
+            lag.is_behind = false;
+        } else if has_reached_goal {
             // A member that reached its goal late is still stale. It serves again once it reaches a goal in time.
-            lag.is_behind &= is_overdue && lag.goal.is_some();
+            lag.goal = Some((lag.commit, awake));
+            lag.is_behind = was_behind && is_overdue;
         } else if has_contact {
-            lag.is_behind |= is_overdue || awake - lag.moved_at >= timeout;
-        } else if is_alone && !lag.is_behind {
+            lag.is_behind = was_behind || is_overdue || awake - lag.moved_at >= timeout;
+        } else if is_alone && !was_behind {
             lag.goal = None;
         }
+
         let line = match (was_behind, lag.is_behind) {
             (false, true) => {
                 format!("stops serving: entry {} is committed, {} is applied", lag.commit, positions.applied)
@@ -153,7 +158,7 @@ impl FollowerProgress {
 
     /// The reason why this member cannot serve current data, although it knows a leader.
     pub(super) fn stall(&self, environment: &Environment, consensus: &Consensus) -> Option<&'static str> {
-        let is_long = |since: u64| environment.clock.awake() - since >= contact_timeout(environment);
+        let is_long = |since: Awake| environment.clock.awake() - since >= contact_timeout(environment);
         if consensus.soft_state().role == Role::Leader || consensus.soft_state().leader.is_none() {
             None
         } else if self.is_leader_silent(environment, consensus) {

@@ -1,14 +1,15 @@
 //! The leader's check of replication: it steps down if its entries reach no quorum although its heartbeats do.
 //!
 //! Each link has two *lanes*: the control lane for heartbeats, and the bulk lane for entries and requests. A *finding*
-//! is a fault that the status reports. Times are nanoseconds of the awake clock, which excludes this process's pauses.
+//! is a fault that the status reports.
 
 use std::collections::BTreeMap;
 
 use raft::{Envelope, FlowStatus, Index, Input, Lane, Message, NodeId, PeerStatus, Role};
 
 use super::disk_wait::DiskWait;
-use super::timeouts::{LONG_STALL, SECOND, exchanges_progress, long_stall_timeout, stall_timeout};
+use super::timeouts::{LONG_STALL, exchanges_progress, long_stall_timeout, stall_timeout};
+use crate::clock::{Awake, Duration};
 use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
 use crate::member::consensus::Consensus;
@@ -23,11 +24,11 @@ const ABSENT_FACTOR: u64 = 5;
 /// The timeout doubles with each step-down that no commit follows, at most this often.
 const DOUBLINGS_MAX: u32 = 5;
 /// After a step-down, a member's priority does not bring the leadership back for this time.
-const UNFIT_TIME: u64 = 300 * SECOND;
+const UNFIT_TIME: Duration = Duration::from_secs(300);
 /// A stalled link stays a finding for this time, because each new connection works until its first large message.
-const LINK_MEMORY: u64 = 10 * SECOND;
+const LINK_MEMORY: Duration = Duration::from_secs(10);
 /// Lost entries stay a finding for this time, although the leader replaces them at once.
-const LOSS_MEMORY: u64 = 60 * SECOND;
+const LOSS_MEMORY: Duration = Duration::from_secs(60);
 /// The largest difference between wall clocks that is not reported.
 const CLOCK_SKEW_MAX_MILLISECONDS: u64 = 2_000;
 
@@ -37,25 +38,25 @@ struct Replication {
     followers: BTreeMap<NodeId, Follower>,
     commit: Index,
     /// The last time at which the commit index moved, or no entry waited.
-    committed_at: u64,
+    committed_at: Awake,
 }
 
 #[derive(Default)]
 struct Follower {
     matched: Index,
     /// The last time at which the follower accepted entries, lacked none, or reported a reason for its delay.
-    moved_at: u64,
+    moved_at: Awake,
     needs_snapshot: bool,
     /// The arrival of the last message in the control lane.
-    control_at: u64,
+    control_at: Awake,
     /// The arrival of the last data in the bulk lane.
-    bulk_at: u64,
+    bulk_at: Awake,
     /// The last check at which the control lane was silent.
-    absent_at: u64,
+    absent_at: Awake,
     /// The follower's last report. It is cleared while the control lane is silent.
     report: ProgressReport,
     /// The time since which the follower's wall clock differs, and the seconds by which that clock is ahead.
-    skew: Option<(u64, i64)>,
+    skew: Option<(Awake, i64)>,
 }
 
 /// The consequences of this member's step-downs.
@@ -65,9 +66,9 @@ struct StepDowns {
     count: u32,
     commit: Index,
     /// This member does not campaign until this time.
-    abstains_until: u64,
+    abstains_until: Awake,
     /// This member reports itself as unfit to lead until this time.
-    unfit_until: u64,
+    unfit_until: Awake,
 }
 
 impl StepDowns {
@@ -79,12 +80,12 @@ impl StepDowns {
 }
 
 impl Follower {
-    fn new(awake: u64) -> Follower {
+    fn new(awake: Awake) -> Follower {
         Follower { moved_at: awake, control_at: awake, bulk_at: awake, ..Follower::default() }
     }
 
     /// Updates the times from Raft's status of this follower. `last` is the end of the leader's log.
-    fn observe(&mut self, peer: &PeerStatus, last: Index, awake: u64, timeout: u64) {
+    fn observe(&mut self, peer: &PeerStatus, last: Index, awake: Awake, timeout: Duration) {
         if std::mem::replace(&mut self.matched, peer.matched) != peer.matched || peer.matched == last {
             self.moved_at = awake;
             self.needs_snapshot = false;
@@ -98,30 +99,30 @@ impl Follower {
     }
 
     /// Whether the follower responds to heartbeats, but has accepted no entry for `timeout`.
-    fn is_stalled(&self, awake: u64, timeout: u64) -> bool {
+    fn is_stalled(&self, awake: Awake, timeout: Duration) -> bool {
         awake - self.moved_at.max(self.absent_at) >= timeout * if self.needs_snapshot { SNAPSHOT_FACTOR } else { 1 }
     }
 }
 
 impl Replication {
-    fn new(awake: u64) -> Replication {
+    fn new(awake: Awake) -> Replication {
         Replication { committed_at: awake, ..Replication::default() }
     }
 
-    fn heard_bulk(&mut self, from: NodeId, awake: u64) {
+    fn heard_bulk(&mut self, from: NodeId, awake: Awake) {
         self.followers.entry(from).and_modify(|follower| follower.bulk_at = awake);
     }
 
     /// The longer silence of a follower's two lanes.
-    fn silence(&self, id: NodeId, awake: u64) -> u64 {
-        self.followers.get(&id).map_or(0, |follower| awake - follower.control_at.min(follower.bulk_at))
+    fn silence(&self, id: NodeId, awake: Awake) -> Duration {
+        self.followers.get(&id).map_or(Duration::ZERO, |follower| awake - follower.control_at.min(follower.bulk_at))
     }
 
     fn is_disk_stalled(&self, id: NodeId) -> bool {
         self.followers.get(&id).is_some_and(|follower| follower.report.is_disk_stalled)
     }
 
-    fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: u64) {
+    fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: Awake) {
         let Some(follower) = self.followers.get_mut(&from) else { return };
         follower.report = report;
         if report.is_busy || report.is_disk_stalled {
@@ -140,28 +141,28 @@ pub(super) struct LeaderProgress {
     replication: Replication,
     step_downs: StepDowns,
     /// Findings that outlast their evidence, each with its expiry time. At most three for each member.
-    remembered: BTreeMap<Finding, u64>,
+    remembered: BTreeMap<Finding, Awake>,
 }
 
 impl LeaderProgress {
     /// The term or the leader has changed.
-    pub(super) fn restart(&mut self, awake: u64) {
+    pub(super) fn restart(&mut self, awake: Awake) {
         self.replication = Replication::new(awake);
     }
 
     /// Drops expired findings, and resets the count of step-downs if the commit index has moved.
-    pub(super) fn age(&mut self, awake: u64, commit: Index) {
+    pub(super) fn age(&mut self, awake: Awake, commit: Index) {
         self.remembered.retain(|_, until| *until > awake);
         self.step_downs.note_commit(commit);
     }
 
     /// Whether this member lets the others campaign first, after a step-down.
-    pub(super) fn abstains(&self, awake: u64) -> bool {
+    pub(super) fn abstains(&self, awake: Awake) -> bool {
         awake < self.step_downs.abstains_until
     }
 
     /// Whether this member has stepped down within [`UNFIT_TIME`].
-    pub(super) fn has_stepped_down(&self, awake: u64) -> bool {
+    pub(super) fn has_stepped_down(&self, awake: Awake) -> bool {
         awake < self.step_downs.unfit_until
     }
 
@@ -170,17 +171,17 @@ impl LeaderProgress {
     }
 
     /// A part of a long message has arrived from a follower.
-    pub(super) fn heard_bulk(&mut self, from: NodeId, awake: u64) {
+    pub(super) fn heard_bulk(&mut self, from: NodeId, awake: Awake) {
         self.replication.heard_bulk(from, awake);
     }
 
     /// See [`Replication::silence`].
-    pub(super) fn silence(&self, id: NodeId, awake: u64) -> u64 {
+    pub(super) fn silence(&self, id: NodeId, awake: Awake) -> Duration {
         self.replication.silence(id, awake)
     }
 
     /// Records a follower's progress report.
-    pub(super) fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: u64) {
+    pub(super) fn reported(&mut self, from: NodeId, report: ProgressReport, now: Now, awake: Awake) {
         self.replication.reported(from, report, now, awake);
     }
 
@@ -230,8 +231,8 @@ impl LeaderProgress {
         report.is_some_and(|report| report.has_stepped_down || report.is_behind || report.is_disk_stalled)
     }
 
-    /// Keeps a finding for `time` nanoseconds. Returns whether the finding is new.
-    fn remember(&mut self, environment: &Environment, member: NodeId, kind: FindingKind, time: u64) -> bool {
+    /// Keeps a finding for `time`. Returns whether the finding is new.
+    fn remember(&mut self, environment: &Environment, member: NodeId, kind: FindingKind, time: Duration) -> bool {
         self.remembered.insert(Finding { member, kind }, environment.clock.awake() + time).is_none()
     }
 
@@ -269,7 +270,7 @@ impl LeaderProgress {
         {
             replication.committed_at = awake;
         }
-        let timeout = timeout << self.step_downs.count;
+        let timeout = timeout * (1 << self.step_downs.count);
         if awake - replication.committed_at >= timeout {
             self.step_down_if_stalled(environment, consensus, disk, timeout);
         }
@@ -282,32 +283,43 @@ impl LeaderProgress {
         environment: &Environment,
         consensus: &mut Consensus,
         disk: &DiskWait,
-        timeout: u64,
+        timeout: Duration,
     ) {
         let awake = environment.clock.awake();
         let own = environment.options.id;
         let followers = &self.replication.followers;
+        let membership = consensus.raft().membership();
+        let is_present = |id| followers.get(&id).is_none_or(|follower| follower.absent_at < awake);
+        let has_working_disk = |id| !self.is_disk_stalled(environment, consensus, disk, id);
+
+        // A stalled follower answers heartbeats but gets no entries. Without one, the links are not the cause.
         let stalled: Vec<NodeId> =
             followers.iter().filter(|(_, follower)| follower.is_stalled(awake, timeout)).map(|(id, _)| *id).collect();
-        let is_present = |id| followers.get(&id).is_none_or(|follower| follower.absent_at < awake);
-        let works =
-            |id| is_present(id) && !stalled.contains(&id) && !self.is_disk_stalled(environment, consensus, disk, id);
-        let membership = consensus.raft().membership();
-        // A silent voter is probably down, but it may be cut off from this member alone.
-        let tries_absent = awake - self.replication.committed_at >= timeout * ABSENT_FACTOR;
-        let has_successor = is_majority(membership, |id| {
-            id != own && (tries_absent || is_present(id)) && !self.is_disk_stalled(environment, consensus, disk, id)
-        });
-        if stalled.is_empty() || is_majority(membership, works) || !has_successor {
+        if stalled.is_empty() {
             return;
         }
+
+        // If a quorum works without the stalled followers, it will commit.
+        if is_majority(membership, |id| is_present(id) && !stalled.contains(&id) && has_working_disk(id)) {
+            return;
+        }
+
+        // The others must be able to elect a successor by themselves. A silent voter is probably down, but it may be
+        // cut off from this member alone, so it counts after a longer wait.
+        let tries_absent = awake - self.replication.committed_at >= timeout * ABSENT_FACTOR;
+        if !is_majority(membership, |id| id != own && (tries_absent || is_present(id)) && has_working_disk(id)) {
+            return;
+        }
+
         for id in stalled {
             self.remember(environment, id, FindingKind::GetsNoEntries, LINK_MEMORY);
         }
+
         // This member has the longest log, so it would win again if it campaigned.
-        self.step_downs.abstains_until = awake + 2 * stall_timeout(environment, consensus);
+        self.step_downs.abstains_until = awake + stall_timeout(environment, consensus) * 2;
         self.step_downs.unfit_until = awake + UNFIT_TIME;
         self.step_downs.count = (self.step_downs.count + 1).min(DOUBLINGS_MAX);
+
         consensus.step(Input::ReplicationStalled);
         assert!(!consensus.raft().positions().leads, "a leader whose entries reach no quorum steps down");
     }
@@ -317,7 +329,7 @@ impl LeaderProgress {
         let timeout = long_stall_timeout(environment, consensus);
         let of_follower = |(&member, follower): (&NodeId, &Follower)| {
             // One late report looks like a clock that is behind.
-            let skew = follower.skew.filter(|(since, _)| awake - since >= LONG_STALL);
+            let skew = follower.skew.filter(|(since, _)| awake - *since >= LONG_STALL);
             let kinds = [
                 follower.is_stalled(awake, timeout).then_some(FindingKind::GetsNoEntries),
                 follower.report.is_disk_stalled.then_some(FindingKind::DiskStalled),

@@ -6,7 +6,7 @@
 //! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled
 //!   one.
 //!
-//! Times are nanoseconds of the awake clock, which excludes this process's pauses. So a member blames no peer for its
+//! So a member blames no peer for its
 //! own pause. Safety depends on nothing here.
 
 use raft::{Cause, NodeId, Role, Ticket, Trigger};
@@ -14,8 +14,8 @@ use raft::{Cause, NodeId, Role, Ticket, Trigger};
 use super::disk_wait::DiskWait;
 use super::follower::FollowerProgress;
 use super::leader::LeaderProgress;
-use super::timeouts::{SECOND, contact_timeout, exchanges_progress};
-use crate::clock::MILLISECOND;
+use super::timeouts::{contact_timeout, exchanges_progress};
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
@@ -24,11 +24,11 @@ use crate::{Finding, FindingKind, Now, PeerMessage, ProgressReport};
 /// The number of progress reports per contact timeout.
 const REPORTS_PER_TIMEOUT: u64 = 3;
 /// Each election adds this time to a leaky bucket, which drains in real time.
-const ELECTION_COST: u64 = 30 * SECOND;
+const ELECTION_COST: Duration = Duration::from_secs(30);
 /// The status reports frequent elections above this fill level, as after four elections within [`ELECTION_COST`].
-const ELECTIONS_MARK: u64 = 3 * ELECTION_COST;
+const ELECTIONS_MARK: Duration = ELECTION_COST.saturating_mul(3);
 /// The capacity of the bucket.
-const ELECTIONS_MAX: u64 = ELECTIONS_MARK + 20 * SECOND;
+const ELECTIONS_MAX: Duration = ELECTIONS_MARK.saturating_add(Duration::from_secs(20));
 
 /// This member's measurements of progress.
 #[derive(Default)]
@@ -36,10 +36,10 @@ pub(in crate::member) struct Progress {
     disk: DiskWait,
     follower: FollowerProgress,
     leader: LeaderProgress,
-    /// The time of the next reports, by the monotonic clock.
-    report_at: u64,
+    /// The time of the next reports.
+    report_at: Monotonic,
     /// The time at which the bucket of elections is empty. Followers copy it from the leader, so it survives restarts.
-    elections_decay_at: u64,
+    elections_decay_at: Awake,
 }
 
 impl Progress {
@@ -59,9 +59,9 @@ impl Progress {
         } else {
             self.follower.check_lag(environment, consensus, &self.disk);
         }
-        if now.nanoseconds >= self.report_at {
+        if now.monotonic() >= self.report_at {
             let interval = contact_timeout(environment) / REPORTS_PER_TIMEOUT;
-            self.report_at = now.nanoseconds.saturating_add(interval);
+            self.report_at = now.monotonic().saturating_add(interval);
             self.send_progress(environment, consensus, connections, now);
         }
     }
@@ -157,7 +157,7 @@ impl Progress {
     /// disk.
     pub(in crate::member) fn is_unfit_to_campaign(&self, environment: &Environment) -> bool {
         self.leader.abstains(environment.clock.awake())
-            || self.disk.disk_wait(environment) >= environment.options.pacing().election_min
+            || self.disk.disk_wait(environment) >= environment.options.timeouts().election_min
     }
 
     fn send_progress(&self, environment: &mut Environment, consensus: &Consensus, connections: &Connections, now: Now) {
@@ -171,7 +171,7 @@ impl Progress {
             }
             let report = ProgressReport {
                 unix_milliseconds: now.unix_milliseconds,
-                elections_milliseconds: self.elections_decay_at.saturating_sub(awake) / MILLISECOND,
+                elections_milliseconds: self.elections_decay_at.since(awake).as_millis(),
                 misses_receiver: self.leader.silence(peer, awake) >= contact_timeout(environment),
                 is_busy: self.follower.is_taking_entries(environment, consensus, &self.disk),
                 is_disk_stalled: self.is_disk_stalled(environment, consensus, environment.options.id),
@@ -196,8 +196,7 @@ impl Progress {
             self.leader.reported(from, report, now, awake);
         } else if consensus.soft_state().leader == Some(from) {
             self.follower.missed(report.misses_receiver, awake);
-            self.elections_decay_at =
-                awake + report.elections_milliseconds.saturating_mul(MILLISECOND).min(ELECTIONS_MAX);
+            self.elections_decay_at = awake + Duration::from_millis(report.elections_milliseconds).min(ELECTIONS_MAX);
         }
     }
 

@@ -1,45 +1,44 @@
-//! The timeouts after which a link or a disk counts as stalled, in nanoseconds.
+//! The timeouts after which a link or a disk counts as stalled.
 
 use raft::NodeId;
 
-use crate::clock::MILLISECOND;
+use crate::clock::Duration;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 
 /// From this version of the peer protocol on, members understand `PeerMessage::Progress` and `PeerMessage::BulkPing`.
 const PROGRESS_VERSION: u16 = 9;
-pub(super) const SECOND: u64 = 1_000 * MILLISECOND;
 /// The shortest contact timeout. TCP takes 200 ms to retransmit one lost packet.
-const CONTACT_TIMEOUT_MIN: u64 = 600 * MILLISECOND;
+const CONTACT_TIMEOUT_MIN: Duration = Duration::from_millis(600);
 /// Replication has stalled after this multiple of the contact timeout without progress.
 const STALL_TIMEOUTS: u64 = 3;
 /// The shortest stall that the status reports. A busy machine can cause shorter ones.
-pub(super) const LONG_STALL: u64 = 5 * SECOND;
+pub(super) const LONG_STALL: Duration = Duration::from_secs(5);
 
 /// The time that recent process stalls add to timeouts.
-pub(super) fn allowance(environment: &Environment, consensus: &Consensus) -> u64 {
-    consensus.allowance_milliseconds(environment) * MILLISECOND
+pub(super) fn allowance(environment: &Environment, consensus: &Consensus) -> Duration {
+    Duration::from_millis(consensus.allowance_milliseconds(environment))
 }
 
 /// The silence after which a link counts as interrupted. It is shorter than an election timeout, because such a
 /// silence alone changes nothing.
-pub(super) fn contact_timeout(environment: &Environment) -> u64 {
-    (environment.options.pacing().election_min / 3 * 2).max(CONTACT_TIMEOUT_MIN)
+pub(super) fn contact_timeout(environment: &Environment) -> Duration {
+    (environment.options.timeouts().election_min / 3 * 2).max(CONTACT_TIMEOUT_MIN)
 }
 
 /// The silence of the leader after which a member shows its clients no leader.
-pub(super) fn leader_timeout(environment: &Environment) -> u64 {
-    environment.options.pacing().election_max.max(CONTACT_TIMEOUT_MIN)
+pub(super) fn leader_timeout(environment: &Environment) -> Duration {
+    environment.options.timeouts().election_max.max(CONTACT_TIMEOUT_MIN)
 }
 
 /// The time without progress after which a leader may step down, or a follower stops serving.
-pub(super) fn stall_timeout(environment: &Environment, consensus: &Consensus) -> u64 {
+pub(super) fn stall_timeout(environment: &Environment, consensus: &Consensus) -> Duration {
     contact_timeout(environment) * STALL_TIMEOUTS + allowance(environment, consensus)
 }
 
 /// The time without progress after which the status reports a stall.
-pub(super) fn long_stall_timeout(environment: &Environment, consensus: &Consensus) -> u64 {
+pub(super) fn long_stall_timeout(environment: &Environment, consensus: &Consensus) -> Duration {
     stall_timeout(environment, consensus).max(LONG_STALL)
 }
 

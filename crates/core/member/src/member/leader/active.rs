@@ -1,7 +1,7 @@
 //! The work of an active leader: chooses the next request or expired lease, and calls its protocol within a budget.
 //!
 //! A *step* is the budget of one call: `limits.step_rows` rows of work. A protocol marks requests such as heartbeats as
-//! *urgent*, which exempts them from its flow control. `awake` is a time in nanoseconds, on a clock that omits pauses
+//! *urgent*, which exempts them from its flow control. `awake` is a time, on a clock that omits pauses
 //! of this process.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,7 @@ use super::replies::BarrierRequest;
 use super::report::{Report, Tally};
 use super::unsettled::Unsettled;
 use super::verdict::RefusedHere;
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::containment::Interruption;
 use crate::member::common::backlog::{Backlog, Next};
 use crate::member::common::job::{Call, JobResult, Task};
@@ -68,7 +69,7 @@ impl LeaderState {
         term: Term,
         committed: &State,
         tail: Tail,
-        awake: u64,
+        awake: Awake,
         backlog: Backlog,
     ) -> Result<LeaderState, String> {
         let (pipeline, working) = Pipeline::of_tail(committed, tail)?;
@@ -97,8 +98,8 @@ impl LeaderState {
         self.decider.pipeline.states_mut().chain(self.decider.working.states_mut())
     }
 
-    /// Queues a request of any member. The requester waits `timeout` nanoseconds, so older requests need no decision.
-    pub(in crate::member) fn request(&mut self, request: Request, timeout: u64) {
+    /// Queues a request of any member. The requester waits `timeout`, so older requests need no decision.
+    pub(in crate::member) fn request(&mut self, request: Request, timeout: Duration) {
         self.decider.request(request, timeout);
     }
 
@@ -114,7 +115,7 @@ impl LeaderState {
         lease: LeaseId,
         renew: bool,
         ages: &LeaseAges,
-        awake: u64,
+        awake: Awake,
     ) {
         if renew {
             self.heard(lease, ages, awake);
@@ -123,7 +124,7 @@ impl LeaderState {
     }
 
     /// Renews a lease after a keepalive, unless its expiry is already running in the background.
-    pub(in crate::member) fn heard(&mut self, lease: LeaseId, ages: &LeaseAges, awake: u64) {
+    pub(in crate::member) fn heard(&mut self, lease: LeaseId, ages: &LeaseAges, awake: Awake) {
         if self.background.is_ending(lease) {
             return;
         }
@@ -155,7 +156,7 @@ impl LeaderState {
     }
 
     /// See [`HistoryBound::is_short`].
-    pub(in crate::member) fn is_history_short(&self, limits: &Limits, awake: u64) -> bool {
+    pub(in crate::member) fn is_history_short(&self, limits: &Limits, awake: Awake) -> bool {
         self.history.is_short(limits, awake)
     }
 
@@ -195,7 +196,7 @@ impl LeaderState {
                 }
                 None => break,
             };
-            request.began.get_or_insert(context.now.nanoseconds);
+            request.began.get_or_insert(context.now.monotonic());
             self.decider.report.requests += u64::from(!request.is_begun());
             match protocols.find(request.protocol) {
                 Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
@@ -332,7 +333,7 @@ impl LeaderState {
         &mut self,
         context: &mut DecisionContext<'_>,
         protocol: &Arc<dyn Protocol>,
-        arrived: u64,
+        arrived: Monotonic,
     ) {
         if protocol.lease_renewal() != LeaseRenewal::Logged {
             return;
@@ -402,7 +403,7 @@ impl LeaderState {
         tag: Tag,
         index: Index,
         ages: &LeaseAges,
-        awake: u64,
+        awake: Awake,
     ) -> Vec<Response> {
         let needs_checkpoint = |lease| self.checkpoints.needs_checkpoint(lease) || self.background.is_ending(lease);
         let remaining = |lease| {
@@ -439,14 +440,14 @@ impl LeaderState {
     }
 
     /// Whether another turn could make progress at once.
-    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: u64) -> bool {
+    pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: Awake) -> bool {
         let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
         let has_requests = self.decider.backlog.is_ready(is_open) && !self.decider.gathers(limits, now);
         let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
         self.background.has_background_work() || (waits && self.decider.pipeline.has_capacity(limits))
     }
 
-    fn leases_are_due(&self, awake: u64) -> bool {
+    fn leases_are_due(&self, awake: Awake) -> bool {
         self.decider.deadlines.is_filling() || self.decider.deadlines.is_due(awake)
     }
 
@@ -461,12 +462,12 @@ impl LeaderState {
     }
 
     /// See [`Decider::begin_history`].
-    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
+    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: Awake) {
         self.decider.begin_history(formats, now, awake);
     }
 
     /// See [`Decider::gathers_until`].
-    pub(in crate::member) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
+    pub(in crate::member) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<Monotonic> {
         self.decider.gathers_until(limits, now)
     }
 
@@ -533,6 +534,6 @@ impl LeaderState {
 
 /// Whether a request arrived before a deadline that has passed. The two times are of different clocks, so their ages
 /// are compared.
-fn came_in_time(context: &DecisionContext<'_>, arrived: u64, deadline: u64) -> bool {
-    context.now.nanoseconds.saturating_sub(arrived) > context.awake.saturating_sub(deadline)
+fn came_in_time(context: &DecisionContext<'_>, arrived: Monotonic, deadline: Awake) -> bool {
+    context.now.monotonic().since(arrived) > context.awake.since(deadline)
 }

@@ -23,6 +23,7 @@ use state::{Branch, LeaseId, State};
 
 use super::context::DecisionContext;
 use super::decision::{Decider, too_large};
+use crate::clock::Awake;
 use crate::containment::Interruption;
 use crate::member::apply::batch::takes_long;
 use crate::member::common::job::{Call, Decided, Job, JobResult, Task};
@@ -71,9 +72,9 @@ struct Applying {
     branch: Option<Branch>,
     /// Whether the delta takes long to apply, and is announced.
     is_long: bool,
-    /// When applying began and when the branch was complete, in nanoseconds of the awake clock.
-    began: u64,
-    whole_at: Option<u64>,
+    /// When applying began and when the branch was complete.
+    began: Awake,
+    whole_at: Option<Awake>,
     /// The index after which the followers start their branches, and the followers that have not finished.
     followers: (u64, BTreeSet<NodeId>),
 }

@@ -3,6 +3,7 @@
 use raft::NodeId;
 use state::State;
 
+use crate::clock::{Awake, Duration};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::random::Random;
@@ -27,11 +28,11 @@ pub(in crate::member) struct DecisionContext<'a> {
     pub(super) own: NodeId,
     /// Whether all members accept deltas with a reserved revision: see [`super::background`].
     pub(super) may_reserve: bool,
-    /// The shortest wait for a follower that applies an announced delta, in nanoseconds.
-    pub(super) timeout: u64,
+    /// The shortest wait for a follower that applies an announced delta.
+    pub(super) timeout: Duration,
     pub(super) now: Now,
-    /// The time on the clock that excludes this process's pauses, in nanoseconds.
-    pub(super) awake: u64,
+    /// The time on the clock that excludes this process's pauses.
+    pub(super) awake: Awake,
     pub(super) random: &'a mut Random,
 }
 
@@ -55,7 +56,7 @@ impl<'a> DecisionContext<'a> {
             low_space,
             own: environment.options.id,
             may_reserve: level.version >= BACKGROUND_VERSION,
-            timeout: environment.options.pacing().election_max,
+            timeout: environment.options.timeouts().election_max,
             now,
             awake: environment.clock.awake(),
             random,

@@ -11,6 +11,7 @@ use super::replies::Replies;
 use super::report::Report;
 use super::verdict::find_refusal;
 use super::working::WorkingState;
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::containment::holds;
 use crate::member::common::backlog::Backlog;
 use crate::member::common::job::{Decided, Task};
@@ -34,7 +35,7 @@ pub(super) struct Decider {
 }
 
 impl Decider {
-    pub(super) fn new(working: State, pipeline: Pipeline, backlog: Backlog, awake: u64) -> Decider {
+    pub(super) fn new(working: State, pipeline: Pipeline, backlog: Backlog, awake: Awake) -> Decider {
         Decider {
             working: WorkingState::new(working),
             pipeline,
@@ -134,7 +135,7 @@ impl Decider {
 
     /// Adds a delta to the next entry, and updates the deadlines of the leases that it grants or revokes. Returns a
     /// lease that now has a TTL of zero but still has rows: later steps delete those.
-    pub(super) fn note(&mut self, delta: Option<Bytes>, awake: u64) -> Option<LeaseId> {
+    pub(super) fn note(&mut self, delta: Option<Bytes>, awake: Awake) -> Option<LeaseId> {
         let delta = delta?;
         let mut without_ttl = None;
         let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
@@ -167,8 +168,8 @@ impl Decider {
         (self.pipeline.is_empty() && self.working.is_sealed()).then_some(self.working.state())
     }
 
-    /// Queues a request, for at most `timeout` nanoseconds.
-    pub(super) fn request(&mut self, request: Request, timeout: u64) {
+    /// Queues a request, for at most `timeout`.
+    pub(super) fn request(&mut self, request: Request, timeout: Duration) {
         let company = match (self.backlog.is_empty(), self.pipeline.is_empty()) {
             (false, _) => Company::Queued,
             (true, false) => Company::InFlight,
@@ -185,19 +186,19 @@ impl Decider {
         has_room && (self.waits_for_commit(limits, now) || self.waits_for_partner(now).is_some())
     }
 
-    fn waits_for_partner(&self, now: Now) -> Option<u64> {
-        self.pairing.waits_until(!self.pipeline.is_empty(), now.nanoseconds)
+    fn waits_for_partner(&self, now: Now) -> Option<Monotonic> {
+        self.pairing.waits_until(!self.pipeline.is_empty(), now.monotonic())
     }
 
     /// From `entries_in_flight` on, requests wait for the next commit. On links with a high latency,
     /// [`super::pacing`] ends the wait sooner.
     fn waits_for_commit(&self, limits: &Limits, now: Now) -> bool {
         self.pipeline.len() >= limits.entries_in_flight
-            && self.pipeline.pacing().next_entry_at().is_none_or(|at| now.nanoseconds < at)
+            && self.pipeline.pacing().next_entry_at().is_none_or(|at| now.monotonic() < at)
     }
 
-    /// The future time at which requests that gather stop waiting without another event, in nanoseconds.
-    pub(super) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<u64> {
+    /// The future time at which requests that gather stop waiting without another event.
+    pub(super) fn gathers_until(&self, limits: &Limits, now: Now) -> Option<Monotonic> {
         if !self.gathers(limits, now) || !self.backlog.is_ready(|_, _| true) {
             return None;
         }
@@ -209,7 +210,7 @@ impl Decider {
     }
 
     /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.
-    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: u64) {
+    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: Awake) {
         let revision = self.working.state().revision();
         let changed = self.working.state().time_milliseconds();
         let first = crate::restored::first_revision(revision, changed, now.unix_milliseconds);

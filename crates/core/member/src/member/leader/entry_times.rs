@@ -1,17 +1,18 @@
-//! Timestamps of the leader's entries, from their first request to their commit, for traces. All are in nanoseconds.
+//! Timestamps of the leader's entries, from their first request to their commit, for traces.
 
 use std::collections::VecDeque;
 
 use raft::{Index, Ticket};
 
 use crate::EntryTrace;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::request::{Request, Response};
 
 /// The entries in flight, the oldest first.
 #[derive(Default)]
 pub(in crate::member) struct EntryTimes {
     /// The earliest arrival and the earliest first step of the requests that the next entry answers.
-    next: Option<(u64, u64)>,
+    next: Option<(Monotonic, Monotonic)>,
     in_flight: VecDeque<Timed>,
 }
 
@@ -35,16 +36,22 @@ impl EntryTimes {
         self.next = None;
     }
 
-    pub(super) fn proposed(&mut self, index: Index, now: u64) {
+    pub(super) fn proposed(&mut self, index: Index, now: Monotonic) {
         let (arrived, began) = self.next.take().unwrap_or((now, now));
-        let trace = EntryTrace { index: index.0, arrived, began, proposed: now, ..EntryTrace::default() };
+        let trace = EntryTrace {
+            index: index.0,
+            arrived: arrived.as_nanos(),
+            began: began.as_nanos(),
+            proposed: now.as_nanos(),
+            ..EntryTrace::default()
+        };
         self.in_flight.push_back(Timed { trace, ticket: None, is_turn_over: false });
     }
 
     /// Dates this turn's proposals at the turn's end. Otherwise a long turn would count as the disk's time.
-    pub(in crate::member) fn turn_ended(&mut self, now: u64) {
+    pub(in crate::member) fn turn_ended(&mut self, now: Monotonic) {
         for entry in self.in_flight.iter_mut().rev().take_while(|entry| !entry.is_turn_over) {
-            entry.trace.proposed = now;
+            entry.trace.proposed = now.as_nanos();
             entry.is_turn_over = true;
         }
     }
@@ -57,26 +64,26 @@ impl EntryTimes {
     }
 
     /// Records that this write and all earlier ones are durable.
-    pub(in crate::member) fn written(&mut self, ticket: Ticket, now: u64) {
+    pub(in crate::member) fn written(&mut self, ticket: Ticket, now: Monotonic) {
         let unwritten = self.in_flight.iter_mut().rev().take_while(|entry| entry.trace.written.is_none());
         for entry in unwritten.filter(|entry| entry.ticket.is_some_and(|own| own <= ticket)) {
-            entry.trace.written = Some(now);
+            entry.trace.written = Some(now.as_nanos());
         }
     }
 
-    /// The trace of an entry that is committed `now`, if it has responses and took `threshold` nanoseconds or more.
+    /// The trace of an entry that is committed `now`, if it has responses and took `threshold` or more.
     pub(in crate::member) fn committed(
         &mut self,
         index: Index,
         responses: &[Response],
-        now: u64,
-        threshold: u64,
+        now: Monotonic,
+        threshold: Duration,
     ) -> Option<EntryTrace> {
         let mut trace = self.in_flight.pop_front_if(|entry| entry.trace.index == index.0)?.trace;
-        if responses.is_empty() || now.saturating_sub(trace.arrived) < threshold {
+        if responses.is_empty() || now.since(Monotonic::from_nanos(trace.arrived)) < threshold {
             return None;
         }
-        trace.committed = now;
+        trace.committed = now.as_nanos();
         for (requester, _) in responses {
             match trace.requests.iter_mut().find(|(member, ..)| *member == requester.member) {
                 Some((_, first, last)) => (*first, *last) = (requester.number.min(*first), requester.number.max(*last)),

@@ -4,28 +4,26 @@
 //! history, up to [`Limits::young_history`], stays as far as the free quota has room for it. That room shrinks when the
 //! data grow, so history never costs a write.
 
-use std::time::Duration;
-
 use state::Retained;
 
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
 use super::decision::Decider;
 use crate::Limits;
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration};
 
 /// The leader's automatic compaction.
 #[derive(Default)]
 pub(super) struct HistoryBound {
-    /// The next check of the history's age, in nanoseconds of the awake clock.
-    ages_due: u64,
+    /// The next check of the history's age.
+    ages_due: Awake,
     /// The last time at which young history was compacted for lack of room, by the same clock.
-    cut_young_at: Option<u64>,
+    cut_young_at: Option<Awake>,
 }
 
 impl HistoryBound {
-    /// The interval between checks of the history's age, in nanoseconds.
-    const AGES_EVERY: u64 = 100 * MILLISECOND;
+    /// The interval between checks of the history's age.
+    const AGES_EVERY: Duration = Duration::from_millis(100);
 
     /// Compacts each oversized history, and drops revisions that are too old. `voters_bytes` is the size of history
     /// that all voters can hold.
@@ -100,8 +98,8 @@ impl HistoryBound {
     }
 
     /// Whether young history goes for lack of room. While the cause lasts, that repeats within a sixteenth of its age.
-    pub(super) fn is_short(&self, limits: &Limits, awake: u64) -> bool {
-        self.cut_young_at.is_some_and(|at| (awake - at) / MILLISECOND < milliseconds(limits.young_history / 5))
+    pub(super) fn is_short(&self, limits: &Limits, awake: Awake) -> bool {
+        self.cut_young_at.is_some_and(|at| (awake - at).as_millis() < milliseconds(limits.young_history / 5))
     }
 
     fn is_age_check_due(&mut self, context: &DecisionContext<'_>) -> bool {
@@ -131,7 +129,7 @@ impl Young {
     }
 }
 
-fn milliseconds(time: Duration) -> u64 {
+fn milliseconds(time: std::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 

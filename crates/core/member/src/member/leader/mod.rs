@@ -58,7 +58,7 @@ use self::context::DecisionContext;
 use self::stats::Stats;
 use self::unsettled::Unsettled;
 use self::warm_up::{WarmUp, short_tail};
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::job::JobResult;
@@ -78,8 +78,8 @@ pub(super) struct Leader {
     active: Option<LeaderState>,
     warm_up: WarmUp,
     unsettled: Unsettled,
-    /// When waiting requests get their shared entry unless a commit comes first, in nanoseconds.
-    gathers_until: Option<u64>,
+    /// When waiting requests get their shared entry unless a commit comes first.
+    gathers_until: Option<Monotonic>,
     stats: Stats,
     /// The counts of this member's work as leader. The other fields of [`Counters`] stay zero.
     counters: Counters,
@@ -100,7 +100,7 @@ impl Leader {
         self.active.as_mut()
     }
 
-    pub(super) fn gathers_until(&self) -> Option<u64> {
+    pub(super) fn gathers_until(&self) -> Option<Monotonic> {
         self.gathers_until
     }
 
@@ -163,7 +163,7 @@ impl Leader {
             Err(reason) => return environment.fail(DiaryKind::Fatal, reason),
         }
         if let Some(since) = since {
-            let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
+            let took = now.monotonic().since(since).as_millis();
             environment.diary.note(DiaryKind::Readiness, format!("log applied after {took} ms, serving"));
         }
     }
@@ -291,18 +291,18 @@ impl Leader {
 
     /// Takes the state after a committed entry and the responses that waited for it, if the entry was in flight.
     ///
-    /// An entry that took at least `threshold` nanoseconds leaves a trace.
+    /// An entry that took at least `threshold` leaves a trace.
     #[must_use]
     pub(super) fn committed(
         &mut self,
         environment: &mut Environment,
         index: Index,
         now: Now,
-        threshold: u64,
+        threshold: Duration,
     ) -> Option<(State, Vec<Response>)> {
         let leading = self.active.as_mut()?;
         let (state, responses) = leading.committed(index, now)?;
-        let trace = leading.times_mut().committed(index, &responses, now.nanoseconds, threshold);
+        let trace = leading.times_mut().committed(index, &responses, now.monotonic(), threshold);
         environment.effects.entry_traces.extend(trace);
         Some((state, responses))
     }

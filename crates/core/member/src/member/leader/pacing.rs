@@ -9,43 +9,43 @@ use std::collections::VecDeque;
 
 use raft::Index;
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 
 /// The number of paced entries in the time of one commit.
 const ENTRIES_PER_COMMIT: u64 = 8;
-/// Paced entries are at least this far apart, in nanoseconds. Each costs every member a sync.
-const SPACING_MIN: u64 = 2 * MILLISECOND;
-/// The length of a measuring period, in nanoseconds. Commits of the last two periods count as recent.
-const PERIOD: u64 = 5_000 * MILLISECOND;
+/// Paced entries are at least this far apart. Each costs every member a sync.
+const SPACING_MIN: Duration = Duration::from_millis(2);
+/// The length of a measuring period. Commits of the last two periods count as recent.
+const PERIOD: Duration = Duration::from_secs(5);
 
-/// The recent commit latencies. Times are in nanoseconds.
+/// The recent commit latencies.
 #[derive(Default)]
 pub(super) struct Pacing {
     /// The entries in flight with the times of their proposals, the oldest first.
-    in_flight: VecDeque<(Index, u64)>,
-    period_ends: u64,
+    in_flight: VecDeque<(Index, Monotonic)>,
+    period_ends: Monotonic,
     /// The shortest commits of the present period and of the one before.
-    shortest: [Option<u64>; 2],
+    shortest: [Option<Duration>; 2],
 }
 
 impl Pacing {
-    pub(super) fn proposed(&mut self, index: Index, now: u64) {
+    pub(super) fn proposed(&mut self, index: Index, now: Monotonic) {
         self.in_flight.push_back((index, now));
     }
 
-    pub(super) fn committed(&mut self, index: Index, now: u64) {
+    pub(super) fn committed(&mut self, index: Index, now: Monotonic) {
         let Some((_, proposed)) = self.in_flight.pop_front_if(|(oldest, _)| *oldest == index) else { return };
         if now >= self.period_ends {
             self.period_ends = now.saturating_add(PERIOD);
             self.shortest = [None, self.shortest[0]];
         }
-        let took = now.saturating_sub(proposed);
+        let took = now.since(proposed);
         self.shortest[0] = Some(self.shortest[0].map_or(took, |shortest| shortest.min(took)));
     }
 
     /// The time from which the next entry need not wait for a commit. `None` if no latency is measured yet, or if no
     /// entry or enough entries are in flight.
-    pub(super) fn next_entry_at(&self) -> Option<u64> {
+    pub(super) fn next_entry_at(&self) -> Option<Monotonic> {
         let commit = self.shortest.into_iter().flatten().min()?;
         let spacing = (commit / ENTRIES_PER_COMMIT).max(SPACING_MIN);
         let (_, newest) = self.in_flight.back()?;
@@ -59,17 +59,17 @@ mod tests {
 
     /// Commits one entry, which is proposed at `at` and takes `took`. Both are milliseconds.
     fn commit(pacing: &mut Pacing, at: u64, took: u64) {
-        pacing.proposed(Index(1), at * MILLISECOND);
-        pacing.committed(Index(1), (at + took) * MILLISECOND);
+        pacing.proposed(Index(1), Monotonic::from_millis(at));
+        pacing.committed(Index(1), Monotonic::from_millis(at + took));
     }
 
     /// The milliseconds at which entries leave while none is committed. The first one leaves at 0.
     fn paced(pacing: &mut Pacing) -> Vec<u64> {
         let mut times = vec![0];
-        pacing.proposed(Index(1), 0);
+        pacing.proposed(Index(1), Monotonic::START);
         while let Some(at) = pacing.next_entry_at() {
             pacing.proposed(Index(1), at);
-            times.push(at / MILLISECOND);
+            times.push(at.since(Monotonic::START).as_millis());
         }
         pacing.in_flight.clear();
         times

@@ -10,20 +10,20 @@
 //! - Its connection sent neither of the last two requests. One that did is waiting for each reply to send the next.
 //! - If it arrives while an entry is in flight, it waits only for that commit. It may be the last of one client's burst.
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::request::Source;
 
-/// The longest wait for a partner, in nanoseconds. After a longer gap between two requests, the load is not steady.
-const WAIT: u64 = 4 * MILLISECOND;
+/// The longest wait for a partner. After a longer gap between two requests, the load is not steady.
+const WAIT: Duration = Duration::from_millis(4);
 /// Requests wait while this many of the last 16 have met another. Of paired requests, every second one does.
 const MEETINGS_MIN: u32 = 5;
 
-/// The recent arrivals of requests. Times are in nanoseconds.
+/// The recent arrivals of requests.
 #[derive(Default)]
 pub(super) struct Pairing {
     /// A bit for each of the last requests: whether it arrived while another was unanswered.
     meetings: u16,
-    last_arrival: u64,
+    last_arrival: Monotonic,
     last_sources: [Option<Source>; 2],
     /// What the last request found, if it waits for a partner.
     waiting: Option<Company>,
@@ -40,8 +40,8 @@ pub(super) enum Company {
 }
 
 impl Pairing {
-    pub(super) fn arrived(&mut self, source: Source, company: Company, now: u64) {
-        if now.saturating_sub(self.last_arrival) >= WAIT {
+    pub(super) fn arrived(&mut self, source: Source, company: Company, now: Monotonic) {
+        if now.since(self.last_arrival) >= WAIT {
             self.meetings = 0;
         }
         self.meetings = self.meetings << 1 | u16::from(company != Company::None);
@@ -54,7 +54,7 @@ impl Pairing {
     }
 
     /// The future time until which the queued request waits for a partner.
-    pub(super) fn waits_until(&self, has_entry_in_flight: bool, now: u64) -> Option<u64> {
+    pub(super) fn waits_until(&self, has_entry_in_flight: bool, now: Monotonic) -> Option<Monotonic> {
         let may_wait = match self.waiting? {
             Company::None => true,
             Company::InFlight => has_entry_in_flight,
@@ -77,7 +77,7 @@ mod tests {
     fn waiting(pairing: &mut Pairing, gap: u64, clients: impl IntoIterator<Item = u64>) -> Vec<u64> {
         let mut waiting = Vec::new();
         for client in clients {
-            let now = pairing.last_arrival + gap * 1000;
+            let now = pairing.last_arrival + Duration::from_nanos(gap * 1000);
             let company = match pairing.waits_until(gap < 1500, now) {
                 Some(_) => Company::Queued,
                 None if gap < 1500 => Company::InFlight,
@@ -98,7 +98,7 @@ mod tests {
     fn the_last_request_of_a_burst_waits_for_no_timer() {
         let mut pairing = Pairing::default();
         for (round, client) in (0..100).flat_map(|round| (0..3).map(move |client| (round, client))) {
-            let now = round * MILLISECOND;
+            let now = Monotonic::from_millis(round);
             let company = match pairing.waits_until(true, now) {
                 _ if client == 0 => Company::None,
                 Some(_) => Company::Queued,

@@ -113,7 +113,7 @@ impl Pipeline {
         self.in_flight_bytes += bytes;
         self.uncommitted.add_all(&by_protocol);
         self.in_flight.push_back(InFlight { index, state, responses, bytes, by_protocol });
-        self.pacing.proposed(index, now.nanoseconds);
+        self.pacing.proposed(index, now.monotonic());
     }
 
     /// Removes a committed entry. Returns the state after it and its responses, or `None` if it was not in flight.
@@ -123,7 +123,7 @@ impl Pipeline {
         assert!(entry.index == index, "a leader adopts its entries in order, without leaving one out");
         self.in_flight_bytes -= entry.bytes;
         self.uncommitted.subtract_all(&entry.by_protocol);
-        self.pacing.committed(index, now.nanoseconds);
+        self.pacing.committed(index, now.monotonic());
         Some((entry.state, entry.responses.into_iter().map(|held| held.response).collect()))
     }
 

@@ -137,7 +137,7 @@ impl Replies {
         let waiting = self.barriers.values_mut().flat_map(|barrier| barrier.verdicts.drain(..));
         let verdicts = waiting.chain(self.verdicts.drain(..));
         let responses = verdicts.map(|verdict| verdict.hold(index)).collect();
-        self.times.proposed(index, now.nanoseconds);
+        self.times.proposed(index, now.monotonic());
         responses
     }
 

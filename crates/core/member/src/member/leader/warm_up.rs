@@ -9,6 +9,7 @@
 use raft::{Body, Entry};
 
 use super::pipeline::Tail;
+use crate::clock::Monotonic;
 use crate::member::apply::StateMachine;
 use crate::member::common::backlog::Backlog;
 use crate::member::common::environment::Environment;
@@ -22,8 +23,8 @@ const TAIL_ENTRIES_MAX: u64 = 256;
 /// The state of an elected member that is not yet active.
 #[derive(Default)]
 pub(super) struct WarmUp {
-    /// The start of the warm-up in nanoseconds, or `None` outside a warm-up.
-    since: Option<u64>,
+    /// The start of the warm-up, or `None` outside a warm-up.
+    since: Option<Monotonic>,
     /// Requests of other members. If they were declined, a later request of their stream could arrive after the warm-up
     /// and overtake them.
     backlog: Backlog,
@@ -54,7 +55,7 @@ impl WarmUp {
         now: Now,
     ) {
         if self.since.is_none() {
-            self.since = Some(now.nanoseconds);
+            self.since = Some(now.monotonic());
             let first = machine.applied().next();
             let last = consensus.raft().last().index;
             let line = format!("elected, applying log entries {first} to {last} before it serves");
@@ -62,8 +63,8 @@ impl WarmUp {
         }
     }
 
-    /// Completes the warm-up. Returns its start in nanoseconds, if there was one, and the requests that waited.
-    pub(super) fn finish(&mut self) -> (Option<u64>, Backlog) {
+    /// Completes the warm-up. Returns its start, if there was one, and the requests that waited.
+    pub(super) fn finish(&mut self) -> (Option<Monotonic>, Backlog) {
         let WarmUp { since, backlog } = std::mem::take(self);
         (since, backlog)
     }

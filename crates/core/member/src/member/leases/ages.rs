@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::Term;
 use state::{Delta, Edit, Lease, LeaseId, State};
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration, Led};
 use crate::member::common::environment::Environment;
 use crate::{Batch, LeaseRenewal, Protocols};
 
@@ -34,20 +34,20 @@ pub(super) struct Inheritance {
     pub(super) grace: u64,
 }
 
-/// The ages of the tracked leases in the committed state. Times are nanoseconds of the clock `led`.
+/// The ages of the tracked leases in the committed state.
 pub(in crate::member) struct LeaseAges {
     /// The kind of renewal, indexed by the ID of the protocol that owns the lease.
     renewals: [LeaseRenewal; 256],
     /// The total time for which this member has observed a running leader.
-    led: u64,
+    led: Led,
     /// The term and the awake clock's time at which a leader was last observed.
-    seen: Option<(Term, u64)>,
+    seen: Option<(Term, Awake)>,
     /// When the state was loaded. Tracked leases that are not in `written` age from this time.
-    loaded: u64,
+    loaded: Led,
     /// When the last grant or checkpoint of a tracked lease was applied.
-    written: BTreeMap<LeaseId, u64>,
+    written: BTreeMap<LeaseId, Led>,
     /// When this member last began to lead.
-    elected: u64,
+    elected: Led,
     /// The leases in the entries that were unapplied at `elected`. They have no age.
     unapplied: BTreeSet<LeaseId>,
 }
@@ -58,23 +58,30 @@ impl LeaseAges {
         protocols.iter().for_each(|protocol| renewals[usize::from(protocol.id().0)] = protocol.lease_renewal());
         let written = BTreeMap::new();
         let unapplied = BTreeSet::new();
-        LeaseAges { renewals, led: 0, seen: None, loaded: 0, written, elected: 0, unapplied }
+        LeaseAges { renewals, led: Led::START, seen: None, loaded: Led::START, written, elected: Led::START, unapplied }
     }
 
-    /// Advances `led` by the time since this term's leader was last observed, but by at most `timeout` nanoseconds.
-    fn observe_leader(&mut self, term: Term, awake: u64, timeout: u64) {
-        if let Some((_, last)) = self.seen.replace((term, awake)).filter(|(before, _)| *before == term) {
-            self.led += awake.saturating_sub(last).min(timeout);
+    /// Advances `led` by the time since this term's leader was last observed, but by at most `timeout`.
+    fn observe_leader(&mut self, term: Term, awake: Awake, timeout: Duration) {
+        // The time between two terms had no leader, so no holder could renew in it.
+        if let Some((last_term, last_seen)) = self.seen
+            && last_term == term
+        {
+            self.led += awake.since(last_seen).min(timeout);
         }
+        self.seen = Some((term, awake));
     }
 
     /// The value that `led` would have if the leader were observed now.
-    fn present(&self, awake: u64, timeout: u64) -> u64 {
-        self.led + self.seen.map_or(0, |(_, last)| awake.saturating_sub(last).min(timeout))
+    fn present(&self, awake: Awake, timeout: Duration) -> Led {
+        match self.seen {
+            Some((_, last_seen)) => self.led + awake.since(last_seen).min(timeout),
+            None => self.led,
+        }
     }
 
     /// Resets the ages of the leases that an applied entry changes. `state` is the state after the entry.
-    pub(in crate::member) fn applied(&mut self, batch: &Batch, state: &State, awake: u64, timeout: u64) {
+    pub(in crate::member) fn applied(&mut self, batch: &Batch, state: &State, awake: Awake, timeout: Duration) {
         if state.lease_count() == 0 {
             return self.written.clear();
         }
@@ -137,22 +144,44 @@ impl LeaseAges {
     /// The time of a lease at the moment at which this member began to lead.
     pub(super) fn inherit(&self, id: LeaseId, lease: &Lease) -> Inheritance {
         assert!(self.elected <= self.led, "the lease clock never runs backwards");
-        let has_age = self.is_tracked(lease) && !self.is_unconfirmed(lease) && !self.unapplied.contains(&id);
-        let written = if has_age { self.written.get(&id).copied().unwrap_or(self.loaded) } else { self.elected };
-        let age = self.elected.saturating_sub(written) / MILLISECOND;
+
+        // The budget is what the log states, minus the time that has passed since.
+        let age = self.age_at_election(id, lease).as_millis();
         let budget = self.logged_budget(lease).saturating_sub(age);
+
+        // The grace stays for later leaders if the rest of the budget is longer. Otherwise the holder needs it now, to
+        // find this leader.
         let grace = self.grace(lease);
-        let left = budget.saturating_sub(grace).max(budget.min(grace));
-        // A client can ask for a TTL that saturates the budget. No deadline in nanoseconds is that far away.
-        let promised = lease.remaining_milliseconds.min(lease.ttl_milliseconds).min(u64::MAX / MILLISECOND);
+        let without_grace = budget.saturating_sub(grace);
+        let left = without_grace.max(budget.min(grace));
+
+        // A client can ask for a TTL that saturates the budget. No deadline is that far away.
+        let promised = lease.remaining_milliseconds.min(lease.ttl_milliseconds).min(Duration::MAX.as_millis());
         assert!(left >= promised.saturating_sub(age), "a new leader never shortens a lease");
         assert!(left <= lease.ttl_milliseconds, "a new leader gives a lease at most its TTL");
         Inheritance { left, grace: budget - left }
     }
 
+    /// The time for which the lease had certainly not been renewed when this member began to lead.
+    fn age_at_election(&self, id: LeaseId, lease: &Lease) -> Duration {
+        // The former leader may have acknowledged a renewal that the log does not show.
+        if !self.is_tracked(lease) || self.is_unconfirmed(lease) {
+            return Duration::ZERO;
+        }
+
+        // An entry that this member had not applied may be a renewal of a moment ago.
+        if self.unapplied.contains(&id) {
+            return Duration::ZERO;
+        }
+
+        // A snapshot does not say when a lease was written, so such a lease ages from the snapshot's loading.
+        let written = self.written.get(&id).copied().unwrap_or(self.loaded);
+        self.elected.since(written)
+    }
+
     /// Ages the leases. Called in each turn of the leader, and on a follower for each Raft message from the leader.
     pub(in crate::member) fn count_lease_time(&mut self, environment: &Environment, term: Term) {
-        self.observe_leader(term, environment.clock.awake(), environment.options.pacing().election_max);
+        self.observe_leader(term, environment.clock.awake(), environment.options.timeouts().election_max);
     }
 }
 
@@ -172,7 +201,7 @@ pub(in crate::member) fn leases_in(batch: &Batch) -> Vec<LeaseId> {
 pub(super) mod tests {
     use super::*;
 
-    const SECOND: u64 = 1000 * MILLISECOND;
+    const SECOND: Duration = Duration::from_millis(1000);
     const ID: LeaseId = LeaseId(1);
 
     /// Ages for leases that are all renewed in this way.
@@ -191,10 +220,10 @@ pub(super) mod tests {
             ages.inherit(ID, state.lease(ID).unwrap()).left
         };
         let mut ages = ages(LeaseRenewal::Logged);
-        ages.observe_leader(Term(1), 0, SECOND);
-        ages.applied(&grant, &state, SECOND / 2, SECOND);
-        (1..=10).for_each(|second| ages.observe_leader(Term(1), second * SECOND, SECOND));
-        ages.observe_leader(Term(2), 100 * SECOND, SECOND);
+        ages.observe_leader(Term(1), Awake::START, SECOND);
+        ages.applied(&grant, &state, Awake::from_millis(500), SECOND);
+        (1..=10).for_each(|second| ages.observe_leader(Term(1), Awake::from_millis(second * 1000), SECOND));
+        ages.observe_leader(Term(2), Awake::from_millis(100_000), SECOND);
         assert_eq!(left(&mut ages, None), 20_500, "the time between two leaders does not count");
         assert_eq!(left(&mut ages, Some(&grant)), 30_000);
         ages.state_replaced();
@@ -204,7 +233,7 @@ pub(super) mod tests {
     #[test]
     fn a_stalled_log_takes_no_time_from_a_lease_whose_touches_it_may_hide() {
         let mut ages = ages(LeaseRenewal::Unconfirmed);
-        (0..100).for_each(|second| ages.observe_leader(Term(1), second * SECOND, SECOND));
+        (0..100).for_each(|second| ages.observe_leader(Term(1), Awake::from_millis(second * 1000), SECOND));
         ages.begin_to_lead(std::iter::empty());
         let lease = Lease { ttl_milliseconds: 10_000, remaining_milliseconds: 9_500, owner: 1 };
         assert_eq!(ages.inherit(ID, &lease), Inheritance { left: 10_000, grace: 9_000 });

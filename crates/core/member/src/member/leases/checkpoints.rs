@@ -16,14 +16,14 @@ use state::{Lease, LeaseId, State};
 
 use super::ages::LeaseAges;
 use super::deadlines::Deadlines;
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration};
 
-/// The pause before a leader's first round and between rounds, in nanoseconds of the awake clock.
-const PAUSE: u64 = 1_000 * MILLISECOND;
-/// The nanoseconds that each lease adds to the pause. On average, rounds read at most 25,000 leases a second.
-const PAUSE_PER_LEASE: u64 = 40_000;
-/// The nanoseconds that each checkpoint adds to the pause. Rounds write at most 5,000 checkpoints a second.
-const PAUSE_PER_CHECKPOINT: u64 = 200_000;
+/// The pause before a leader's first round and between rounds.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The time that each lease adds to the pause. On average, rounds read at most 25,000 leases a second.
+const PAUSE_PER_LEASE: Duration = Duration::from_nanos(40_000);
+/// The time that each checkpoint adds to the pause. Rounds write at most 5,000 checkpoints a second.
+const PAUSE_PER_CHECKPOINT: Duration = Duration::from_nanos(200_000);
 
 /// A lease with this TTL or more is long. Its first checkpoint is due after half of this time.
 const LONG_MILLISECONDS: u64 = 120_000;
@@ -38,8 +38,8 @@ const LEASES_PER_TURN: usize = 256;
 /// The leader's schedule of checkpoints.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Checkpoints {
-    /// The start of the next round, in nanoseconds of the awake clock.
-    next_round: u64,
+    /// The start of the next round.
+    next_round: Awake,
     /// The value of [`Round::refreshes`] for the next round.
     wants_refresh: bool,
     round: Option<Round>,
@@ -58,7 +58,7 @@ struct Round {
 
 impl Checkpoints {
     /// The schedule of a new leader, whose first round refreshes.
-    pub(in crate::member) fn new(awake: u64) -> Checkpoints {
+    pub(in crate::member) fn new(awake: Awake) -> Checkpoints {
         Checkpoints { next_round: awake.saturating_add(PAUSE), wants_refresh: true, ..Checkpoints::default() }
     }
 
@@ -80,7 +80,7 @@ impl Checkpoints {
     }
 
     /// Whether a round or a reset has work for this turn.
-    pub(in crate::member) fn is_due(&self, awake: u64) -> bool {
+    pub(in crate::member) fn is_due(&self, awake: Awake) -> bool {
         self.round.is_some() || awake >= self.next_round || !self.pending_resets.is_empty()
     }
 
@@ -90,7 +90,7 @@ impl Checkpoints {
         working: &mut State,
         deadlines: &Deadlines,
         ages: &LeaseAges,
-        awake: u64,
+        awake: Awake,
         unix_milliseconds: u64,
     ) -> Option<Bytes> {
         let due = self.advance_round(working, deadlines, ages, awake);
@@ -111,25 +111,25 @@ impl Checkpoints {
         state: &State,
         deadlines: &Deadlines,
         ages: &LeaseAges,
-        awake: u64,
+        awake: Awake,
     ) -> Vec<(LeaseId, u64)> {
         if self.round.is_none() && awake >= self.next_round {
             self.round = Some(Round { cursor: None, refreshes: std::mem::take(&mut self.wants_refresh) });
             self.next_round = awake.saturating_add(PAUSE);
         }
+        let Some(round) = self.round.take() else { return Vec::new() };
+
         let mut due = Vec::new();
-        let Some(round) = self.round.take() else { return due };
         for (position, (id, lease)) in state.leases_after(round.cursor).take(LEASES_PER_TURN).enumerate() {
             self.next_round += PAUSE_PER_LEASE;
-            self.round = (position + 1 == LEASES_PER_TURN).then_some(Round { cursor: Some(id), ..round });
-            let grace = deadlines.inherited_grace(id);
-            let Some(step) = round.step(lease, ages, grace.is_some()) else { continue };
-            let Some(left) = deadlines.remaining(id, awake).filter(|left| left.ttl_milliseconds > 0) else { continue };
-            // Add one millisecond, because the remaining time was rounded down.
-            let budget = (left.ttl_milliseconds + 1).saturating_add(grace.unwrap_or_else(|| ages.grace(lease)));
-            if budget.saturating_add(step) <= ages.logged_budget(lease) {
+            if let Some(remaining_milliseconds) = round.checkpoint(id, lease, deadlines, ages, awake) {
                 self.next_round += PAUSE_PER_CHECKPOINT;
-                due.push((id, ages.checkpoint_for(lease, budget)));
+                due.push((id, remaining_milliseconds));
+            }
+
+            // After a full turn, more leases may follow. Otherwise the round is over.
+            if position + 1 == LEASES_PER_TURN {
+                self.round = Some(Round { cursor: Some(id), ..round });
             }
         }
         due
@@ -137,17 +137,53 @@ impl Checkpoints {
 }
 
 impl Round {
+    /// The remaining milliseconds to log for a lease, if it needs a checkpoint.
+    fn checkpoint(
+        self,
+        id: LeaseId,
+        lease: &Lease,
+        deadlines: &Deadlines,
+        ages: &LeaseAges,
+        awake: Awake,
+    ) -> Option<u64> {
+        let inherited_grace = deadlines.inherited_grace(id);
+        let step = self.step(lease, ages, inherited_grace.is_some())?;
+
+        // A lease that has run out is revoked instead.
+        let left = deadlines.remaining(id, awake)?.ttl_milliseconds;
+        if left == 0 {
+            return None;
+        }
+
+        // An inherited lease has only the grace that earlier leaders left it. A renewed one has its whole grace.
+        let grace = inherited_grace.unwrap_or_else(|| ages.grace(lease));
+        // Add one millisecond, because the remaining time was rounded down.
+        let budget = (left + 1).saturating_add(grace);
+
+        // A logged time that is too long is safe. It is worth an entry only if it is too long by a whole step.
+        if budget.saturating_add(step) > ages.logged_budget(lease) {
+            return None;
+        }
+        Some(ages.checkpoint_for(lease, budget))
+    }
+
     /// The milliseconds by which the logged time must be out of date for a new checkpoint. `None`: the lease gets none.
     fn step(self, lease: &Lease, ages: &LeaseAges, is_inherited: bool) -> Option<u64> {
-        match (is_inherited || ages.is_tracked(lease), self.refreshes) {
-            (true, true) => Some(REFRESH_STEP_MILLISECONDS),
-            // An unconfirmed lease does not age between checkpoints, so it needs them more often.
-            (true, false) if ages.is_unconfirmed(lease) => {
-                Some((lease.ttl_milliseconds / 10).clamp(REFRESH_STEP_MILLISECONDS, STEP_MILLISECONDS.1))
+        // After a checkpoint, the next renewal costs an entry. Only a long lease is worth that.
+        if !is_inherited && !ages.is_tracked(lease) {
+            if lease.ttl_milliseconds < LONG_MILLISECONDS {
+                return None;
             }
-            (true, false) => Some((lease.ttl_milliseconds / 10).clamp(STEP_MILLISECONDS.0, STEP_MILLISECONDS.1)),
-            (false, _) => (lease.ttl_milliseconds >= LONG_MILLISECONDS).then_some(LONG_MILLISECONDS / 2),
+            return Some(LONG_MILLISECONDS / 2);
         }
+
+        if self.refreshes {
+            return Some(REFRESH_STEP_MILLISECONDS);
+        }
+
+        // An unconfirmed lease does not age between checkpoints, so it needs them more often.
+        let shortest = if ages.is_unconfirmed(lease) { REFRESH_STEP_MILLISECONDS } else { STEP_MILLISECONDS.0 };
+        Some((lease.ttl_milliseconds / 10).clamp(shortest, STEP_MILLISECONDS.1))
     }
 }
 
@@ -171,7 +207,9 @@ mod tests {
     use crate::LeaseRenewal::Confirmed;
     use crate::member::leases::ages::tests::ages;
 
-    const SECOND: u64 = 1000 * MILLISECOND;
+    fn at(milliseconds: u64) -> Awake {
+        Awake::from_millis(milliseconds)
+    }
     const SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x10), name: "test", history: History::Kept }];
 
     struct Bench {
@@ -188,15 +226,15 @@ mod tests {
                 let mut transaction = state.begin(0);
                 transaction.grant(LeaseId(id), seconds * 1000, 1);
                 transaction.finish();
-                deadlines.granted(LeaseId(id), seconds * 1000, 0);
+                deadlines.granted(LeaseId(id), seconds * 1000, at(0));
             }
-            Bench { state, deadlines, checkpoints: Checkpoints::new(0) }
+            Bench { state, deadlines, checkpoints: Checkpoints::new(at(0)) }
         }
 
         /// Writes all checkpoints that are due at `second`.
         fn at(&mut self, second: u64) {
-            while self.checkpoints.is_due(second * SECOND) {
-                let awake = second * SECOND;
+            while self.checkpoints.is_due(at(second * 1_000)) {
+                let awake = at(second * 1_000);
                 self.checkpoints.restore(&mut self.state, 0);
                 self.checkpoints.write(&mut self.state, &self.deadlines, &ages(Confirmed), awake, 0);
             }
@@ -218,9 +256,9 @@ mod tests {
         assert_eq!(bench.left(1), 300, "not every small step is worth an entry");
         bench.at(400);
         assert_eq!(bench.left(1), 200);
-        let mut next_leader = Deadlines::of_new_leader(0);
+        let mut next_leader = Deadlines::of_new_leader(at(0));
         next_leader.fill(&bench.state, &ages(Confirmed));
-        assert_eq!(next_leader.remaining(LeaseId(1), 0).unwrap().ttl_milliseconds, 200_001);
+        assert_eq!(next_leader.remaining(LeaseId(1), at(0)).unwrap().ttl_milliseconds, 200_001);
         bench.state.check();
     }
 
@@ -229,21 +267,21 @@ mod tests {
         let mut bench = Bench::with([(1, 600)]);
         bench.at(400);
         assert_eq!(bench.left(1), 200);
-        bench.deadlines.renew(LeaseId(1), 401 * SECOND);
+        bench.deadlines.renew(LeaseId(1), at(401_000));
         bench.checkpoints.heard(&bench.state, LeaseId(1));
-        assert!(bench.checkpoints.is_due(401 * SECOND) && bench.checkpoints.needs_checkpoint(LeaseId(1)));
+        assert!(bench.checkpoints.is_due(at(401_000)) && bench.checkpoints.needs_checkpoint(LeaseId(1)));
         bench.at(401);
         assert!(bench.left(1) == 600 && !bench.checkpoints.needs_checkpoint(LeaseId(1)));
         bench.checkpoints.heard(&bench.state, LeaseId(1));
-        assert!(!bench.checkpoints.is_due(401 * SECOND), "there is no checkpoint to reset");
+        assert!(!bench.checkpoints.is_due(at(401_000)), "there is no checkpoint to reset");
     }
 
     #[test]
     fn a_round_of_many_leases_takes_many_turns_and_ends() {
         let mut bench = Bench::with((1..=1000).map(|id| (id, 600)));
         let mut turns = 0;
-        while bench.checkpoints.is_due(400 * SECOND) {
-            bench.checkpoints.write(&mut bench.state, &bench.deadlines, &ages(Confirmed), 400 * SECOND, 0);
+        while bench.checkpoints.is_due(at(400_000)) {
+            bench.checkpoints.write(&mut bench.state, &bench.deadlines, &ages(Confirmed), at(400_000), 0);
             turns += 1;
         }
         assert_eq!(turns, 4);

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use state::{Lease, LeaseId, State};
 
 use super::ages::{Inheritance, LeaseAges};
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration};
 use crate::message::Remaining;
 
-/// Deadlines in nanoseconds of the awake clock, so that a pause of this process expires no lease.
+/// The deadlines follow the awake clock, so that a pause of this process expires no lease.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Deadlines {
     leases: BTreeMap<LeaseId, Deadline>,
@@ -25,7 +25,7 @@ pub(in crate::member) struct Deadlines {
     /// Present until a new leader has taken over all leases.
     filling: Option<Filling>,
     /// When the leader was elected.
-    elected: u64,
+    elected: Awake,
 }
 
 /// A new leader's progress in taking over the leases, in the order of their IDs.
@@ -34,13 +34,13 @@ struct Filling {
     /// The last lease that was taken over.
     after: Option<LeaseId>,
     /// The time from which the inherited leases run.
-    since: u64,
+    since: Awake,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
-    at: u64,
-    time_to_live: u64,
+    at: Awake,
+    time_to_live: Duration,
     /// The slot in the queue, and the bit [`RENEWED`]. A field for that bit would cost eight bytes for each lease.
     slot_and_flag: u64,
 }
@@ -60,18 +60,23 @@ impl Deadline {
 
 /// The most leases that one turn takes over, or checks for expiry.
 const CHECKS_PER_TURN: usize = 4096;
-/// The queue's resolution in nanoseconds. Leases expire within one slot after their deadline, never before it.
-const SLOT: u64 = 32 * MILLISECOND;
+/// The queue's resolution. Leases expire within one slot after their deadline, never before it.
+const SLOT: Duration = Duration::from_millis(32);
+
+/// The slot that contains this time.
+fn slot_of(time: Awake) -> u64 {
+    time.since(Awake::START) / SLOT
+}
 
 impl Deadlines {
     /// Starts without deadlines. [`Deadlines::fill`] then gives each lease the time of [`LeaseAges::inherit`].
-    pub(in crate::member) fn of_new_leader(awake: u64) -> Deadlines {
+    pub(in crate::member) fn of_new_leader(awake: Awake) -> Deadlines {
         Deadlines { filling: Some(Filling { after: None, since: awake }), elected: awake, ..Deadlines::default() }
     }
 
     /// The time since the leader's election.
-    pub(in crate::member) fn led_milliseconds(&self, awake: u64) -> u64 {
-        awake.saturating_sub(self.elected) / MILLISECOND
+    pub(in crate::member) fn led_milliseconds(&self, awake: Awake) -> u64 {
+        awake.since(self.elected).as_millis()
     }
 
     /// Restores the [`RENEWED`] flag of a lease that [`Deadlines::take_due`] removed, and that was queued again.
@@ -105,25 +110,25 @@ impl Deadlines {
         }
     }
 
-    fn take_over(&mut self, ages: &LeaseAges, id: LeaseId, lease: Lease, since: u64) {
+    fn take_over(&mut self, ages: &LeaseAges, id: LeaseId, lease: Lease, since: Awake) {
         if self.leases.contains_key(&id) {
             return;
         }
-        let full = lease.ttl_milliseconds.saturating_mul(MILLISECOND);
+        let full = Duration::from_millis(lease.ttl_milliseconds);
         let Inheritance { left, grace } = ages.inherit(id, &lease);
-        self.insert(id, full, since.saturating_add(left.saturating_mul(MILLISECOND)));
+        self.insert(id, full, since.saturating_add(Duration::from_millis(left)));
         self.inherited.insert(id, grace);
     }
 
     /// Starts the TTL of a lease that was just granted.
-    pub(in crate::member) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: u64) {
-        let time_to_live = ttl_milliseconds.saturating_mul(MILLISECOND);
+    pub(in crate::member) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: Awake) {
+        let time_to_live = Duration::from_millis(ttl_milliseconds);
         self.inherited.remove(&lease);
         // A repeated grant replaces the earlier deadline and TTL.
         self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
         if ttl_milliseconds == 0 {
             // The protocol ends this lease in steps. The next step is due in the next turn.
-            self.queue_at(lease, awake / SLOT);
+            self.queue_at(lease, slot_of(awake));
         }
     }
 
@@ -133,10 +138,10 @@ impl Deadlines {
         lease: LeaseId,
         ttl_milliseconds: u64,
         least_milliseconds: u64,
-        awake: u64,
+        awake: Awake,
     ) {
-        let pause = ttl_milliseconds.max(least_milliseconds).saturating_mul(MILLISECOND);
-        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), awake.saturating_add(pause));
+        let pause = Duration::from_millis(ttl_milliseconds.max(least_milliseconds));
+        self.insert(lease, Duration::from_millis(ttl_milliseconds), awake.saturating_add(pause));
     }
 
     /// Whether this lease has a deadline.
@@ -145,20 +150,20 @@ impl Deadlines {
     }
 
     /// Puts back an expired lease that this turn could not end. It stays due unless it is renewed meanwhile.
-    pub(in crate::member) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
-        self.insert(lease, ttl_milliseconds.saturating_mul(MILLISECOND), deadline);
-        self.queue_at(lease, awake / SLOT);
+    pub(in crate::member) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: Awake, awake: Awake) {
+        self.insert(lease, Duration::from_millis(ttl_milliseconds), deadline);
+        self.queue_at(lease, slot_of(awake));
     }
 
     /// Like [`Deadlines::ran_out`], but the lease is due only in the next slot, because the next turn cannot end it
     /// either.
-    pub(in crate::member) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: u64, awake: u64) {
+    pub(in crate::member) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: Awake, awake: Awake) {
         self.ran_out(lease, ttl_milliseconds, deadline, awake);
-        self.queue_at(lease, awake / SLOT + 1);
+        self.queue_at(lease, slot_of(awake) + 1);
     }
 
     /// Restarts a lease's TTL. Returns false if there is no such lease.
-    pub(in crate::member) fn renew(&mut self, lease: LeaseId, awake: u64) -> bool {
+    pub(in crate::member) fn renew(&mut self, lease: LeaseId, awake: Awake) -> bool {
         let Some(deadline) = self.leases.get_mut(&lease) else { return false };
         deadline.at = awake.saturating_add(deadline.time_to_live);
         deadline.slot_and_flag |= RENEWED;
@@ -167,10 +172,10 @@ impl Deadlines {
     }
 
     /// The remaining and the granted time of a lease.
-    pub(in crate::member) fn remaining(&self, lease: LeaseId, awake: u64) -> Option<Remaining> {
+    pub(in crate::member) fn remaining(&self, lease: LeaseId, awake: Awake) -> Option<Remaining> {
         self.leases.get(&lease).map(|deadline| Remaining {
-            ttl_milliseconds: deadline.at.saturating_sub(awake) / MILLISECOND,
-            granted_milliseconds: deadline.time_to_live / MILLISECOND,
+            ttl_milliseconds: deadline.at.since(awake).as_millis(),
+            granted_milliseconds: deadline.time_to_live.as_millis(),
         })
     }
 
@@ -181,29 +186,35 @@ impl Deadlines {
 
     /// Removes up to `most` expired leases. Returns each one's ID, whether this leader ever renewed it, and its
     /// deadline.
-    pub(in crate::member) fn take_due(&mut self, awake: u64, most: usize) -> Vec<(LeaseId, bool, u64)> {
+    pub(in crate::member) fn take_due(&mut self, awake: Awake, most: usize) -> Vec<(LeaseId, bool, Awake)> {
         let mut expired = Vec::new();
         for _ in 0..CHECKS_PER_TURN {
             if expired.len() >= most || !self.is_due(awake) {
                 break;
             }
+
             let &(_, lease) = self.queue.first().expect("a lease is due");
+            let deadline = self.leases[&lease];
             self.checks += 1;
-            if self.leases[&lease].at > awake {
+
+            // A renewal moves the deadline, but not the place in the queue. Only the deadline decides.
+            if deadline.at > awake {
                 self.queue(lease);
-            } else {
-                expired.push((lease, self.leases[&lease].is_renewed(), self.leases[&lease].at));
-                self.forget(lease);
+                continue;
             }
+
+            expired.push((lease, deadline.is_renewed(), deadline.at));
+            self.forget(lease);
         }
+
         expired.sort_unstable();
         expired
     }
 
     /// Lists expired leases like [`Deadlines::take_due`], but removes none. Includes [deferred](Deadlines::defer)
     /// leases.
-    pub(in crate::member) fn overdue(&self, awake: u64) -> impl Iterator<Item = (LeaseId, bool, u64)> {
-        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= awake / SLOT + 1).take(CHECKS_PER_TURN);
+    pub(in crate::member) fn overdue(&self, awake: Awake) -> impl Iterator<Item = (LeaseId, bool, Awake)> {
+        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= slot_of(awake) + 1).take(CHECKS_PER_TURN);
         near.filter_map(move |&(_, lease)| {
             let deadline = self.leases[&lease];
             (deadline.at <= awake).then_some((lease, deadline.is_renewed(), deadline.at))
@@ -216,8 +227,8 @@ impl Deadlines {
     }
 
     /// Whether a lease may have run out by now.
-    pub(in crate::member) fn is_due(&self, awake: u64) -> bool {
-        self.queue.first().is_some_and(|(slot, _)| slot.saturating_mul(SLOT) <= awake)
+    pub(in crate::member) fn is_due(&self, awake: Awake) -> bool {
+        self.queue.first().is_some_and(|(slot, _)| *slot <= slot_of(awake))
     }
 
     /// Removes the deadline of a lease.
@@ -228,7 +239,7 @@ impl Deadlines {
         self.inherited.remove(&lease);
     }
 
-    fn insert(&mut self, lease: LeaseId, time_to_live: u64, at: u64) {
+    fn insert(&mut self, lease: LeaseId, time_to_live: Duration, at: Awake) {
         let slot_and_flag = self.leases.get(&lease).map_or(0, |before| before.slot_and_flag);
         self.leases.insert(lease, Deadline { at, time_to_live, slot_and_flag });
         self.queue(lease);
@@ -236,7 +247,7 @@ impl Deadlines {
 
     /// Moves a lease to the slot of its current deadline.
     fn queue(&mut self, lease: LeaseId) {
-        self.queue_at(lease, self.leases[&lease].at.div_ceil(SLOT));
+        self.queue_at(lease, self.leases[&lease].at.as_nanos().div_ceil(SLOT.as_nanos()));
     }
 
     fn queue_at(&mut self, lease: LeaseId, slot: u64) {
@@ -251,57 +262,59 @@ impl Deadlines {
 mod tests {
     use super::*;
 
-    const SECOND: u64 = 1000 * MILLISECOND;
+    fn at(milliseconds: u64) -> Awake {
+        Awake::from_millis(milliseconds)
+    }
 
     impl Deadlines {
-        fn take_expired(&mut self, awake: u64, most: usize) -> Vec<LeaseId> {
+        fn take_expired(&mut self, awake: Awake, most: usize) -> Vec<LeaseId> {
             self.take_due(awake, most).into_iter().map(|(lease, ..)| lease).collect()
         }
     }
 
     #[test]
     fn an_expiry_reports_whether_this_leader_renewed_the_lease() {
-        let mut deadlines = Deadlines::of_new_leader(SECOND);
-        deadlines.granted(LeaseId(1), 1000, SECOND);
-        deadlines.granted(LeaseId(2), 1000, SECOND);
-        deadlines.renew(LeaseId(2), 2 * SECOND);
-        assert!(matches!(deadlines.take_due(2 * SECOND + SLOT, 10)[..], [(LeaseId(1), false, _)]));
-        assert!(matches!(deadlines.take_due(4 * SECOND, 10)[..], [(LeaseId(2), true, _)]));
-        deadlines.ran_out(LeaseId(2), 1000, 3 * SECOND, 4 * SECOND);
+        let mut deadlines = Deadlines::of_new_leader(at(1_000));
+        deadlines.granted(LeaseId(1), 1000, at(1_000));
+        deadlines.granted(LeaseId(2), 1000, at(1_000));
+        deadlines.renew(LeaseId(2), at(2_000));
+        assert!(matches!(deadlines.take_due(at(2_000) + SLOT, 10)[..], [(LeaseId(1), false, _)]));
+        assert!(matches!(deadlines.take_due(at(4_000), 10)[..], [(LeaseId(2), true, _)]));
+        deadlines.ran_out(LeaseId(2), 1000, at(3_000), at(4_000));
         deadlines.restore_renewed(LeaseId(2), true);
-        assert_eq!(deadlines.take_due(4 * SECOND, 10), [(LeaseId(2), true, 3 * SECOND)]);
+        assert_eq!(deadlines.take_due(at(4_000), 10), [(LeaseId(2), true, at(3_000))]);
         assert!(deadlines.queue.is_empty());
-        assert_eq!((deadlines.led_milliseconds(4 * SECOND), size_of::<Deadline>()), (3000, 24));
+        assert_eq!((deadlines.led_milliseconds(at(4_000)), size_of::<Deadline>()), (3000, 24));
     }
 
     #[test]
     fn a_lease_expires_within_a_slot_after_its_deadline_and_never_before() {
         let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, 0);
-        assert_eq!(deadlines.take_expired(SECOND - 1, 10), []);
-        assert_eq!(deadlines.take_expired(SECOND + SLOT, 10), [LeaseId(7)]);
-        assert_eq!(deadlines.take_expired(10 * SECOND, 10), []);
+        deadlines.granted(LeaseId(7), 1000, at(0));
+        assert_eq!(deadlines.take_expired(Awake::from_nanos(999_999_999), 10), []);
+        assert_eq!(deadlines.take_expired(at(1_000) + SLOT, 10), [LeaseId(7)]);
+        assert_eq!(deadlines.take_expired(at(10_000), 10), []);
     }
 
     #[test]
     fn a_renewed_lease_gets_its_full_time_again() {
         let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, 0);
-        assert!(deadlines.renew(LeaseId(7), SECOND / 2));
-        assert_eq!(deadlines.take_expired(SECOND + SLOT, 10), []);
-        assert_eq!(deadlines.remaining(LeaseId(7), SECOND).map(|left| left.ttl_milliseconds), Some(500));
-        assert_eq!(deadlines.take_expired(3 * SECOND / 2 + SLOT, 10), [LeaseId(7)]);
+        deadlines.granted(LeaseId(7), 1000, at(0));
+        assert!(deadlines.renew(LeaseId(7), at(500)));
+        assert_eq!(deadlines.take_expired(at(1_000) + SLOT, 10), []);
+        assert_eq!(deadlines.remaining(LeaseId(7), at(1_000)).map(|left| left.ttl_milliseconds), Some(500));
+        assert_eq!(deadlines.take_expired(at(1_500) + SLOT, 10), [LeaseId(7)]);
     }
 
     #[test]
     fn more_leases_than_a_turn_may_expire_are_expired_in_the_next() {
         let mut deadlines = Deadlines::default();
         for id in 0..100 {
-            deadlines.granted(LeaseId(id), 1000, 0);
+            deadlines.granted(LeaseId(id), 1000, at(0));
         }
         let mut expired = Vec::new();
         for _ in 0..4 {
-            expired.extend(deadlines.take_expired(2 * SECOND, 30));
+            expired.extend(deadlines.take_expired(at(2_000), 30));
         }
         expired.sort_unstable();
         assert_eq!(expired, (0..100).map(LeaseId).collect::<Vec<_>>());
@@ -316,12 +329,12 @@ mod tests {
             transaction.grant(LeaseId(id), 1000, 1);
         }
         transaction.finish().expect("leases were granted");
-        let mut deadlines = Deadlines::of_new_leader(SECOND);
+        let mut deadlines = Deadlines::of_new_leader(at(1_000));
         let ages = LeaseAges::new(&crate::Protocols::new(Vec::new()));
-        assert!(!deadlines.renew(LeaseId(leases), SECOND));
+        assert!(!deadlines.renew(LeaseId(leases), at(1_000)));
         // A lease that is renewed before `fill` reaches it is taken over immediately, and only once.
         deadlines.fill_one(&state, &ages, LeaseId(leases));
-        assert!(deadlines.renew(LeaseId(leases), SECOND));
+        assert!(deadlines.renew(LeaseId(leases), at(1_000)));
         let mut turns = 0;
         while deadlines.is_filling() {
             deadlines.fill(&state, &ages);
@@ -331,13 +344,13 @@ mod tests {
         assert_eq!((turns, deadlines.leases.len() as i64), (5, leases));
         // All leases are due in the same slot, and all are renewed. The checks take several turns, and none expires.
         for id in 1..=leases {
-            deadlines.renew(LeaseId(id), 3 * SECOND / 2);
+            deadlines.renew(LeaseId(id), at(1_500));
         }
         for turn in 0..4 {
-            assert!(deadlines.is_due(2 * SECOND + SLOT), "after {turn} turns");
-            assert_eq!(deadlines.take_expired(2 * SECOND + SLOT, 10), []);
+            assert!(deadlines.is_due(at(2_000) + SLOT), "after {turn} turns");
+            assert_eq!(deadlines.take_expired(at(2_000) + SLOT, 10), []);
         }
-        assert!(!deadlines.is_due(2 * SECOND + SLOT));
+        assert!(!deadlines.is_due(at(2_000) + SLOT));
     }
 
     /// Each lease is checked about once per TTL, however often it is renewed. Finding one expired lease costs only the
@@ -349,7 +362,7 @@ mod tests {
         let mut deadlines = Deadlines::default();
         for id in 1..=LEASES {
             // The grants are spread over 20 s, each with a TTL of 60 s.
-            deadlines.granted(LeaseId(id), 60_000, (id / RENEWALS_PER_SECOND).cast_unsigned() * SECOND);
+            deadlines.granted(LeaseId(id), 60_000, at((id / RENEWALS_PER_SECOND).cast_unsigned() * 1_000));
         }
         let mut expired = Vec::new();
         let mut slots = 0;
@@ -357,10 +370,10 @@ mod tests {
             let first = (second.cast_signed() % 20) * RENEWALS_PER_SECOND + 1;
             for id in first..first + RENEWALS_PER_SECOND {
                 // Lease 77 is never renewed.
-                assert!(id == 77 || deadlines.renew(LeaseId(id), second * SECOND));
+                assert!(id == 77 || deadlines.renew(LeaseId(id), at(second * 1_000)));
             }
             for turn in 0..25 {
-                expired.extend(deadlines.take_expired(second * SECOND + turn * 40 * MILLISECOND, 10));
+                expired.extend(deadlines.take_expired(at(second * 1_000) + Duration::from_millis(turn * 40), 10));
                 slots += 1;
             }
         }
@@ -373,21 +386,21 @@ mod tests {
     #[test]
     fn a_repeated_grant_replaces_the_ttl() {
         let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, 0);
-        deadlines.granted(LeaseId(7), 3000, 0);
-        assert_eq!(deadlines.take_expired(2 * SECOND, 10), []);
-        deadlines.renew(LeaseId(7), 2 * SECOND);
-        assert_eq!(deadlines.take_expired(4 * SECOND, 10), []);
-        deadlines.granted(LeaseId(7), 500, 4 * SECOND);
-        assert_eq!(deadlines.take_expired(5 * SECOND, 10), [LeaseId(7)]);
+        deadlines.granted(LeaseId(7), 1000, at(0));
+        deadlines.granted(LeaseId(7), 3000, at(0));
+        assert_eq!(deadlines.take_expired(at(2_000), 10), []);
+        deadlines.renew(LeaseId(7), at(2_000));
+        assert_eq!(deadlines.take_expired(at(4_000), 10), []);
+        deadlines.granted(LeaseId(7), 500, at(4_000));
+        assert_eq!(deadlines.take_expired(at(5_000), 10), [LeaseId(7)]);
     }
 
     #[test]
     fn a_lease_that_is_gone_leaves_nothing_behind_however_long_it_was_granted_for() {
         let mut deadlines = Deadlines::default();
         for id in 1..=1000 {
-            deadlines.granted(LeaseId(id), 9_000_000_000_000, 0);
-            deadlines.granted(LeaseId(id), 8_000_000_000_000, 0);
+            deadlines.granted(LeaseId(id), 9_000_000_000_000, at(0));
+            deadlines.granted(LeaseId(id), 8_000_000_000_000, at(0));
             deadlines.forget(LeaseId(id));
         }
         assert!(deadlines.is_empty() && deadlines.queue.is_empty());
@@ -396,10 +409,10 @@ mod tests {
     #[test]
     fn a_revoked_lease_that_is_granted_anew_expires_once_at_its_new_time() {
         let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, 0);
+        deadlines.granted(LeaseId(7), 1000, at(0));
         deadlines.forget(LeaseId(7));
-        deadlines.granted(LeaseId(7), 3000, 0);
-        assert_eq!(deadlines.take_expired(2 * SECOND, 10), []);
-        assert_eq!(deadlines.take_expired(4 * SECOND, 10), [LeaseId(7)]);
+        deadlines.granted(LeaseId(7), 3000, at(0));
+        assert_eq!(deadlines.take_expired(at(2_000), 10), []);
+        assert_eq!(deadlines.take_expired(at(4_000), 10), [LeaseId(7)]);
     }
 }

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::{Message, NodeId};
 
 use super::state::MembershipState;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
@@ -21,8 +22,8 @@ use crate::{Batch, DiaryKind, Now, id_of};
 
 /// The information from peers and from the backup store that decides whether this member may bootstrap.
 pub(in crate::member) struct Bootstrap {
-    /// The end of the wait for silent members, in nanoseconds. `None` once the wait is over.
-    waits_until: Option<u64>,
+    /// The end of the wait for silent members. `None` once the wait is over.
+    waits_until: Option<Monotonic>,
     /// Members that were connected since the start.
     answered: BTreeSet<NodeId>,
     /// The IDs of the members that have data. Their member numbers may differ from those in the configuration.
@@ -35,8 +36,9 @@ pub(in crate::member) struct Bootstrap {
 
 impl Bootstrap {
     pub(super) fn new(now: Now, limits: &crate::Limits) -> Bootstrap {
-        let wait = u64::try_from(limits.bootstrap_wait.as_nanos()).unwrap_or(u64::MAX);
-        let until = if limits.bootstrap_waits_for_all() { u64::MAX } else { now.nanoseconds.saturating_add(wait) };
+        let wait = Duration::from(limits.bootstrap_wait);
+        let until =
+            if limits.bootstrap_waits_for_all() { Monotonic::NEVER } else { now.monotonic().saturating_add(wait) };
         Bootstrap {
             waits_until: Some(until),
             answered: BTreeSet::new(),
@@ -127,7 +129,7 @@ impl Bootstrap {
         membership_state: &MembershipState,
         now: Now,
     ) {
-        if self.waits_until.take_if(|until| *until <= now.nanoseconds).is_none()
+        if self.waits_until.take_if(|until| *until <= now.monotonic()).is_none()
             || !membership_state.is_founder(environment, consensus, machine)
         {
             return;

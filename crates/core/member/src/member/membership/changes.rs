@@ -9,6 +9,7 @@ use raft::{Committed, Input, NodeId, RaftRefusal, Role, Tag};
 use super::levels::{change_context, final_level, raise_level};
 use super::state::MembershipState;
 use crate::change::target;
+use crate::clock::Monotonic;
 use crate::member::common::environment::Environment;
 use crate::member::common::request::{Requester, Response};
 use crate::member::consensus::Consensus;
@@ -36,8 +37,8 @@ pub(in crate::member) struct Changes {
     waiting: VecDeque<(Requester, MembershipChange)>,
     /// Whether this leader has committed an entry of its own term.
     settled: bool,
-    /// The earliest time of the next attempt to propose the ensemble ID, in nanoseconds.
-    found_at: u64,
+    /// The earliest time of the next attempt to propose the ensemble ID.
+    found_at: Monotonic,
 }
 
 impl Changes {
@@ -158,10 +159,10 @@ impl Changes {
         let unfounded = is_ready && self.settled && membership_state.ensemble_id() == 0;
         // An ID that is in the log but not yet applied must not be replaced.
         let is_proposed = || Members::of(consensus.raft().membership()).ensemble_id != 0;
-        if !unfounded || now.nanoseconds < self.found_at || is_proposed() {
+        if !unfounded || now.monotonic() < self.found_at || is_proposed() {
             return false;
         }
-        self.found_at = now.nanoseconds.saturating_add(environment.options.pacing().heartbeat);
+        self.found_at = now.monotonic().saturating_add(environment.options.timeouts().heartbeat);
         true
     }
 

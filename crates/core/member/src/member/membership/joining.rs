@@ -23,6 +23,7 @@ use raft::{Membership, NodeId};
 use super::changes::Changes;
 use super::state::MembershipState;
 use crate::change::{ChangeContext, target};
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::join::{JoinAnswer, JoinRequest};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
@@ -41,20 +42,20 @@ const REASON_MAX: usize = 1000;
 
 /// The state of joining, both as the new member and as the leader.
 pub(in crate::member) struct Joining {
-    /// Until this time, in nanoseconds, an empty member gives all listed members the chance to refuse its folder.
-    listens_until: u64,
+    /// Until this time, an empty member gives all listed members the chance to refuse its folder.
+    listens_until: Monotonic,
     /// The peers that know this member's number with another folder.
     refused_by: BTreeSet<NodeId>,
     /// The outcome of this member's last join request.
     reason: Option<String>,
-    /// As leader: the holders to replace, each with the start of its silence, in nanoseconds of the awake clock.
-    silent_since: BTreeMap<NodeId, u64>,
+    /// As leader: the holders to replace, each with the start of its silence.
+    silent_since: BTreeMap<NodeId, Awake>,
 }
 
 impl Joining {
     pub(super) fn new(now: Now, limits: &Limits) -> Joining {
-        let wait = u64::try_from(limits.bootstrap_wait.as_nanos()).unwrap_or(u64::MAX);
-        let listens_until = now.nanoseconds.saturating_add(wait);
+        let wait = Duration::from(limits.bootstrap_wait);
+        let listens_until = now.monotonic().saturating_add(wait);
         Joining { listens_until, refused_by: BTreeSet::new(), reason: None, silent_since: BTreeMap::new() }
     }
 
@@ -70,7 +71,7 @@ impl Joining {
 
     /// Whether an empty member still gives the listed members time to refuse its folder.
     pub(super) fn listens(&self, now: Now) -> bool {
-        now.nanoseconds < self.listens_until
+        now.monotonic() < self.listens_until
     }
 
     /// The request with which this member asks to be added. `None` once it has data, or without `membership.auto_join`.
@@ -215,7 +216,7 @@ impl Joining {
         let silent = &mut self.silent_since;
         silent.retain(|member, _| members.get(*member).is_some());
         let since = *silent.entry(holder).or_insert(awake);
-        if holder == environment.options.id || u128::from(awake - since) < limit.as_nanos() {
+        if holder == environment.options.id || awake - since < Duration::from(limit) {
             return Err(format!(
                 "ID {id} belongs to another data folder. The leader replaces that member once it has not answered for \
                  membership.replace_after = {limit:?}"

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use raft::{LogId, Membership, NodeId, Raft};
 
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::Peers;
@@ -20,8 +21,8 @@ use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, id_
 
 /// The heartbeat intervals for which a removed member keeps running, so that its last messages arrive.
 const RETIRE_HEARTBEATS: u64 = 2;
-/// The interval between two requests to update this member's addresses, in nanoseconds.
-const INTRODUCE_EVERY: u64 = 1_000 * crate::clock::MILLISECOND;
+/// The interval between two requests to update this member's addresses.
+const INTRODUCE_EVERY: Duration = Duration::from_secs(1);
 
 /// The newest and the applied membership, and this member's own position in them.
 ///
@@ -39,10 +40,10 @@ pub(in crate::member) struct MembershipState {
     has_unreported_change: bool,
     /// The ensemble ID that this process has proposed, and the placeholder before it (see [`initial_revision`]).
     proposed_identity: Option<(u64, u64)>,
-    /// The time of the next address update, in nanoseconds. `None` once the membership has matched the configuration.
-    introduce_at: Option<u64>,
-    /// The time at which this member stops after its removal, in nanoseconds.
-    retires_at: Option<u64>,
+    /// The time of the next address update. `None` once the membership has matched the configuration.
+    introduce_at: Option<Monotonic>,
+    /// The time at which this member stops after its removal.
+    retires_at: Option<Monotonic>,
     /// Whether a peer has reported that this member's number belongs to a removed member.
     has_used_number: bool,
     /// Whether this member stays out of consensus until it is added under another number.
@@ -62,7 +63,7 @@ impl MembershipState {
             applied,
             has_unreported_change: true,
             proposed_identity: None,
-            introduce_at: Some(0),
+            introduce_at: Some(Monotonic::START),
             retires_at: None,
             has_used_number: false,
             waits: false,
@@ -102,9 +103,9 @@ impl MembershipState {
         self.waits = true;
     }
 
-    /// The time at which this member stops after its removal, in nanoseconds. `u64::MAX` if it is not removed.
-    pub(in crate::member) fn retires_at(&self) -> u64 {
-        self.retires_at.unwrap_or(u64::MAX)
+    /// The time at which this member stops after its removal. [`Monotonic::NEVER`] if it is not removed.
+    pub(in crate::member) fn retires_at(&self) -> Monotonic {
+        self.retires_at.unwrap_or(Monotonic::NEVER)
     }
 
     /// Whether a membership change is in the log, but not completely applied.
@@ -146,7 +147,7 @@ impl MembershipState {
         consensus: &Consensus,
         now: Now,
     ) -> Option<LeaderRequest> {
-        if self.introduce_at.is_none_or(|due| now.nanoseconds < due) || consensus.soft_state().leader.is_none() {
+        if self.introduce_at.is_none_or(|due| now.monotonic() < due) || consensus.soft_state().leader.is_none() {
             return None;
         }
         // During a replay of the log, the applied membership may be outdated.
@@ -159,7 +160,7 @@ impl MembershipState {
             self.introduce_at = None;
             return None;
         }
-        self.introduce_at = Some(now.nanoseconds.saturating_add(INTRODUCE_EVERY));
+        self.introduce_at = Some(now.monotonic().saturating_add(INTRODUCE_EVERY));
         let MemberAddress { name, peer, mut client, priority, .. } = own.clone();
         // An empty address removes a port that is no longer configured.
         for port in known.address.client.keys() {
@@ -195,8 +196,8 @@ impl MembershipState {
         }
         if belonged && !membership.contains(id) && self.retires_at.is_none() {
             environment.diary.note(DiaryKind::Membership, "was removed from the ensemble".into());
-            let grace_period = environment.options.pacing().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
-            self.retires_at = Some(now.nanoseconds.saturating_add(grace_period));
+            let grace_period = environment.options.timeouts().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
+            self.retires_at = Some(now.monotonic().saturating_add(grace_period));
         }
         self.level_applied(environment, connections, &level);
     }
@@ -247,7 +248,7 @@ impl MembershipState {
         if self.retires_at.is_none() {
             let name = environment.diary.name(by);
             environment.diary.note(DiaryKind::Membership, format!("{name} reports: this member was removed"));
-            self.retires_at = Some(now.nanoseconds);
+            self.retires_at = Some(now.monotonic());
         }
     }
 
@@ -256,7 +257,7 @@ impl MembershipState {
     /// Returns whether the member stops.
     #[must_use]
     pub(in crate::member) fn retire(&self, environment: &mut Environment, now: Now) -> bool {
-        if now.nanoseconds < self.retires_at() {
+        if now.monotonic() < self.retires_at() {
             return false;
         }
         let id = id_of(environment.options.id);

@@ -21,6 +21,7 @@ use state::TableId;
 use super::changes::Changes;
 use super::levels::{Absent, common_level, raise_level};
 use super::state::MembershipState;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::backlog::{Backlog, Next};
 use crate::member::common::environment::Environment;
 use crate::member::common::request::{Request, Response};
@@ -47,13 +48,13 @@ pub(in crate::member) struct Upgrade {
     waiting: Backlog,
     /// The tables that the waiting requests need.
     wanted: BTreeSet<TableId>,
-    /// The time from which `limits.upgrade_settle` counts, in nanoseconds.
-    ready_since: Option<u64>,
-    /// The earliest time of the next proposal, in nanoseconds. Raft may have refused the previous one.
-    rise_at: u64,
-    /// The time of the next comparison of all members' releases, in nanoseconds. A request that needs a new table
+    /// The time from which `limits.upgrade_settle` counts.
+    ready_since: Option<Monotonic>,
+    /// The earliest time of the next proposal. Raft may have refused the previous one.
+    rise_at: Monotonic,
+    /// The time of the next comparison of all members' releases. A request that needs a new table
     /// triggers the comparison at once.
-    compare_at: u64,
+    compare_at: Monotonic,
     /// This member founded the ensemble before it knew the releases of all founders.
     awaits_founders: bool,
 }
@@ -155,12 +156,12 @@ impl Upgrade {
         let own = connections.own();
         let is_newest =
             membership_state.level().version >= own.newest && membership_state.level().tables.len() >= own.tables.len();
-        let may_wait = self.wanted.is_empty() && (is_newest || now.nanoseconds < self.compare_at);
-        if may_wait || now.nanoseconds < self.rise_at || !changes.may_change_members(consensus, membership_state) {
+        let may_wait = self.wanted.is_empty() && (is_newest || now.monotonic() < self.compare_at);
+        if may_wait || now.monotonic() < self.rise_at || !changes.may_change_members(consensus, membership_state) {
             return;
         }
-        let heartbeat = environment.options.pacing().heartbeat;
-        self.compare_at = now.nanoseconds.saturating_add(heartbeat);
+        let heartbeat = environment.options.timeouts().heartbeat;
+        self.compare_at = now.monotonic().saturating_add(heartbeat);
         let absent = if self.wanted.is_empty() { Absent::Unknown } else { Absent::AsLastSeen };
         let Ok(common) = common_level(environment, consensus, connections, membership_state, absent) else {
             self.ready_since = None;
@@ -172,13 +173,13 @@ impl Upgrade {
             self.ready_since = None;
             self.awaits_founders = false;
         }
-        let since = *self.ready_since.get_or_insert(now.nanoseconds);
-        let settle = u64::try_from(environment.options.limits.upgrade_settle.as_nanos()).unwrap_or(u64::MAX);
-        let has_settled = self.awaits_founders || now.nanoseconds >= since.saturating_add(settle);
+        let since = *self.ready_since.get_or_insert(now.monotonic());
+        let settle = Duration::from(environment.options.limits.upgrade_settle);
+        let has_settled = self.awaits_founders || now.monotonic() >= since.saturating_add(settle);
         if wanted.is_empty() && !(is_higher && has_settled) {
             return;
         }
-        self.rise_at = now.nanoseconds.saturating_add(heartbeat);
+        self.rise_at = now.monotonic().saturating_add(heartbeat);
         raise_level(environment, consensus, connections, membership_state, &common);
     }
 

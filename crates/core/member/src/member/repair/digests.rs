@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::NodeId;
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
@@ -23,11 +23,11 @@ use crate::{Now, PeerMessage};
 const REMEMBERED: usize = 4096;
 /// The number of the leader's hashes that may wait for their entry to be applied here. The oldest are dropped.
 const WAITING: usize = 64;
-/// The interval at which an idle leader repeats its digest, in nanoseconds.
-const RESEND_INTERVAL: u64 = 400 * MILLISECOND;
-/// The time that a dispute waits for hashes, in nanoseconds. A follower then stops serving, and may dispute a newer
+/// The interval at which an idle leader repeats its digest.
+const RESEND_INTERVAL: Duration = Duration::from_millis(400);
+/// The time that a dispute waits for hashes. A follower then stops serving, and may dispute a newer
 /// entry.
-const MISMATCH_TIMEOUT: u64 = 400 * MILLISECOND;
+const MISMATCH_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The recent hashes, and the open dispute.
 #[derive(Clone, Debug, Default)]
@@ -39,8 +39,8 @@ pub(in crate::member) struct Digests {
     dispute: Option<Dispute>,
     /// The index and hash that this leader sent last.
     last_sent: (u64, u128),
-    /// The time of the last digest, in nanoseconds.
-    sent_at: u64,
+    /// The time of the last digest.
+    sent_at: Monotonic,
     compared: u64,
 }
 
@@ -48,8 +48,8 @@ pub(in crate::member) struct Digests {
 #[derive(Clone, Debug)]
 struct Dispute {
     index: u64,
-    /// The start of the dispute, in nanoseconds.
-    since: u64,
+    /// The start of the dispute.
+    since: Monotonic,
     own: u128,
     /// The hash that each peer has reported.
     reported_hashes: BTreeMap<NodeId, u128>,
@@ -77,21 +77,30 @@ pub(in crate::member) struct Divergence {
 impl Dispute {
     /// Counts the hashes of the voters. `id` is this member.
     fn judge(&self, id: NodeId, leader: Option<NodeId>, voters: &BTreeSet<NodeId>) -> HashVerdict {
+        // Learners do not count: several of them may have copied one wrong state.
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
-        let reported_hashes =
-            self.reported_hashes.iter().map(|(member, hash)| (*member, *hash)).chain([(id, self.own)]);
-        for (_, hash) in reported_hashes.filter(|(member, _)| voters.contains(member)) {
-            *votes.entry(hash).or_default() += 1;
+        for (member, hash) in self.reported_hashes.iter().chain([(&id, &self.own)]) {
+            if voters.contains(member) {
+                *votes.entry(*hash).or_default() += 1;
+            }
         }
+
+        // A majority is right even against the leader, whose memory can fail like any other.
         let majority = voters.len() / 2 + 1;
-        match votes.into_iter().find(|(_, count)| *count >= majority) {
-            Some((hash, _)) if hash == self.own => HashVerdict::Right,
-            Some((hash, _)) => HashVerdict::Wrong(hash),
-            None => match leader.filter(|_| voters.len() <= 2).and_then(|leader| self.reported_hashes.get(&leader)) {
-                Some(&hash) if hash != self.own => HashVerdict::Wrong(hash),
-                _ => HashVerdict::Open,
-            },
+        if let Some((hash, _)) = votes.into_iter().find(|(_, count)| *count >= majority) {
+            return if hash == self.own { HashVerdict::Right } else { HashVerdict::Wrong(hash) };
         }
+
+        // Two voters that differ never form a majority. The leader's state wins, because the replies came from it.
+        if voters.len() <= 2
+            && let Some(leader) = leader
+            && let Some(&hash) = self.reported_hashes.get(&leader)
+            && hash != self.own
+        {
+            return HashVerdict::Wrong(hash);
+        }
+
+        HashVerdict::Open
     }
 }
 
@@ -164,20 +173,25 @@ impl Digests {
         replaces_state: bool,
     ) -> HashCheck {
         let Claim { from, index, hash } = claim;
+
+        // Hashes compare only after the same entry.
         if index > machine.applied().0 {
             self.wait(index, from, hash);
             return HashCheck::Nothing;
         }
         let Some(own) = self.own_hash(machine, index, replaces_state) else { return HashCheck::Nothing };
+
         self.compared += 1;
         if own != hash {
-            self.dispute(environment, connections, now, claim, own)
-        } else if self.dispute.as_ref().is_none_or(|dispute| dispute.index < index) {
-            self.dispute = None;
-            HashCheck::Cleared
-        } else {
-            HashCheck::Nothing
+            return self.dispute(environment, connections, now, claim, own);
         }
+
+        // A match at or before the disputed entry says nothing about the state after it.
+        if self.dispute.as_ref().is_some_and(|dispute| dispute.index >= index) {
+            return HashCheck::Nothing;
+        }
+        self.dispute = None;
+        HashCheck::Cleared
     }
 
     /// Responds to a peer's dispute with this member's hash. A mismatch opens a dispute here too.
@@ -218,16 +232,20 @@ impl Digests {
         own: u128,
     ) -> HashCheck {
         let index = claim.index;
-        let recent = |dispute: &Dispute| now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT);
-        let known = self.dispute.as_ref().filter(|dispute| recent(dispute)).map(|dispute| dispute.index);
-        if known.is_none() {
-            let since = now.nanoseconds;
-            self.dispute = Some(Dispute { index, since, own, reported_hashes: BTreeMap::new() });
-            for &peer in connections.connected() {
-                environment.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
-            }
+
+        // Under load each entry brings a new mismatch. If each one replaced the dispute, no peer's hash would arrive in
+        // time to decide it.
+        if let Some(open) = &self.dispute
+            && now.monotonic() < open.since.saturating_add(MISMATCH_TIMEOUT)
+        {
+            return self.handle_compared(claim);
         }
-        if known.is_none_or(|known| known == index) { self.handle_compared(claim) } else { HashCheck::Nothing }
+
+        self.dispute = Some(Dispute { index, since: now.monotonic(), own, reported_hashes: BTreeMap::new() });
+        for &peer in connections.connected() {
+            environment.effects.send.push((peer, PeerMessage::Compare { index, hash: own }));
+        }
+        self.handle_compared(claim)
     }
 
     /// Closes the dispute if the collected hashes decide it.
@@ -257,7 +275,7 @@ impl Digests {
     /// Returns [`HashCheck::Suspect`] if a mismatch with the leader is undecided after [`MISMATCH_TIMEOUT`].
     pub(in crate::member) fn check_mismatch_timeout(&self, consensus: &Consensus, now: Now) -> HashCheck {
         let Some(dispute) = &self.dispute else { return HashCheck::Nothing };
-        if now.nanoseconds < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
+        if now.monotonic() < dispute.since.saturating_add(MISMATCH_TIMEOUT) {
             return HashCheck::Nothing;
         }
         let index = dispute.index;
@@ -280,12 +298,12 @@ impl Digests {
         is_leading: bool,
     ) {
         let current_digest = (machine.applied().0, machine.state().hash());
-        let again = now.nanoseconds >= self.sent_at.saturating_add(RESEND_INTERVAL);
+        let again = now.monotonic() >= self.sent_at.saturating_add(RESEND_INTERVAL);
         if !is_leading || (self.last_sent == current_digest && !again) {
             return;
         }
         self.last_sent = current_digest;
-        self.sent_at = now.nanoseconds;
+        self.sent_at = now.monotonic();
         let (index, hash) = current_digest;
         for &peer in connections.connected() {
             environment.effects.send.push((peer, PeerMessage::Digest { index, hash }));
@@ -314,7 +332,7 @@ mod tests {
 
     fn judged(own: u128, reported_hashes: &[(u64, u128)], leader: u64, voters: u64) -> HashVerdict {
         let reported_hashes = reported_hashes.iter().map(|&(member, hash)| (NodeId(member), hash)).collect();
-        let dispute = Dispute { index: 1, since: 0, own, reported_hashes };
+        let dispute = Dispute { index: 1, since: Monotonic::START, own, reported_hashes };
         let voters = (1..=voters).map(NodeId).collect();
         dispute.judge(NodeId(1), Some(NodeId(leader)).filter(|&leader| leader != NodeId(1)), &voters)
     }

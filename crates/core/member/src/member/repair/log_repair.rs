@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{Entries, Entry, Fetch, Index, Input, LogId, NodeId, Reader, Recovered, Span, Spans};
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
 use crate::member::health::progress::Progress;
@@ -34,10 +34,10 @@ use crate::member::peers::Connections;
 use crate::member::storage::snapshot_transfer::Transfers;
 use crate::{Batch, DataLoss, Inventory, Members, Now, PeerMessage, RepairMessage};
 
-/// The time between two requests for the inventories, in nanoseconds.
-const INVENTORY_EVERY: u64 = 500 * MILLISECOND;
-/// The time after which another peer is asked for entries or for a snapshot, in nanoseconds.
-const RESPONSE_TIMEOUT: u64 = 5_000 * MILLISECOND;
+/// The time between two requests for the inventories.
+const INVENTORY_EVERY: Duration = Duration::from_millis(500);
+/// The time after which another peer is asked for entries or for a snapshot.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// An inventory names at most this many spans. A log has one for each term, and one more for each hole.
 const SPANS_MAX: usize = 4096;
 
@@ -52,13 +52,13 @@ pub(in crate::member) struct LogRepair {
     inventories: BTreeMap<NodeId, Inventory>,
     /// The entries of `set_aside` and of all inventories.
     known: Spans,
-    /// The time of the next request for the inventories, in nanoseconds.
-    inventory_due: u64,
+    /// The time of the next request for the inventories.
+    inventory_due: Monotonic,
     step: Option<Step>,
-    /// The time of the next snapshot request, in nanoseconds, and the peer that got the last one.
-    snapshot_due: (u64, Option<NodeId>),
-    /// The time since which no source has the next entry, in nanoseconds, and the loss once it is reported.
-    stuck: Option<(u64, Option<DataLoss>)>,
+    /// The time of the next snapshot request, and the peer that got the last one.
+    snapshot_due: (Monotonic, Option<NodeId>),
+    /// The time since which no source has the next entry, and the loss once it is reported.
+    stuck: Option<(Monotonic, Option<DataLoss>)>,
     /// The peers for which this member reads its disk.
     reading_for: BTreeSet<NodeId>,
 }
@@ -69,8 +69,8 @@ struct Step {
     /// A peer, or this member.
     source: NodeId,
     span: Span,
-    /// The deadline for a peer's response, in nanoseconds.
-    until: u64,
+    /// The deadline for a peer's response.
+    until: Monotonic,
 }
 
 impl LogRepair {
@@ -123,41 +123,54 @@ impl LogRepair {
         now: Now,
     ) {
         let Some(target) = consensus.raft().missing() else {
-            if self.inventory_due > 0 || self.known.last().is_some() {
+            if self.inventory_due > Monotonic::START || self.known.last().is_some() {
                 *self = LogRepair { reading_for: std::mem::take(&mut self.reading_for), ..LogRepair::default() };
             }
             return;
         };
+
         // Only peers time out. A read of the local disk may be slow, but always ends.
         if let Some(late) =
-            self.step.take_if(|step| step.until <= now.nanoseconds && step.source != environment.options.id)
+            self.step.take_if(|step| step.until <= now.monotonic() && step.source != environment.options.id)
         {
             self.give_up(late);
         }
+
+        // A leader has all committed entries, and sends them by ordinary replication.
         if consensus.soft_state().leader.is_some() && !progress.is_leader_silent(environment, consensus) {
             self.stuck = None;
             return;
         }
         self.ask_for_inventories(environment, connections, now);
+
+        // One piece at a time, and only after the last one is on the disk. That bounds the repair's memory.
         let end = consensus.raft().last();
         if self.step.is_some() || consensus.raft().durable_to() < end.index {
             return;
         }
-        let next = self.known.next_toward(end, target);
-        if next.is_some_and(|span| self.ask_for_entries(environment, now, span))
-            || self.ask_for_snapshot(environment, transfers, now, end.index)
+
+        // Entries with the same ID are equal on all members, so any source will do.
+        if let Some(span) = self.known.next_toward(end, target)
+            && self.ask_for_entries(environment, now, span)
         {
             self.stuck = None;
-        } else {
-            self.note_stuck(environment, now, end.index.next(), target.index);
+            return;
         }
+
+        // The peers may have compacted the entries. A snapshot holds only committed ones, so it is safe from any peer.
+        if self.ask_for_snapshot(environment, transfers, now, end.index) {
+            self.stuck = None;
+            return;
+        }
+
+        self.note_stuck(environment, now, end.index.next(), target.index);
     }
 
     fn ask_for_inventories(&mut self, environment: &mut Environment, connections: &Connections, now: Now) {
-        if now.nanoseconds < self.inventory_due {
+        if now.monotonic() < self.inventory_due {
             return;
         }
-        self.inventory_due = now.nanoseconds.saturating_add(INVENTORY_EVERY);
+        self.inventory_due = now.monotonic().saturating_add(INVENTORY_EVERY);
         for &peer in connections.connected() {
             if connections.speaks_repair(environment, peer) {
                 environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::WantInventory)));
@@ -191,7 +204,7 @@ impl LogRepair {
             let request = RepairMessage::WantEntries { first, last: span.last.index };
             environment.effects.send.push((source, PeerMessage::Repair(request)));
         }
-        self.step = Some(Step { source, span, until: now.nanoseconds.saturating_add(RESPONSE_TIMEOUT) });
+        self.step = Some(Step { source, span, until: now.monotonic().saturating_add(RESPONSE_TIMEOUT) });
         true
     }
 
@@ -201,8 +214,8 @@ impl LogRepair {
         let (due, asked) = self.snapshot_due;
         let peers = self.inventories.iter().filter(|(_, inventory)| inventory.snapshot > end).map(|(peer, _)| *peer);
         let Some(peer) = peers.min_by_key(|peer| (Some(*peer) <= asked, *peer)) else { return false };
-        if due <= now.nanoseconds && !is_receiving {
-            self.snapshot_due = (now.nanoseconds.saturating_add(RESPONSE_TIMEOUT), Some(peer));
+        if due <= now.monotonic() && !is_receiving {
+            self.snapshot_due = (now.monotonic().saturating_add(RESPONSE_TIMEOUT), Some(peer));
             environment.effects.send.push((peer, PeerMessage::WantState { above: end.next().0 }));
         }
         true
@@ -211,8 +224,8 @@ impl LogRepair {
     /// Reports the lost entries, once the peers have had time to connect and respond.
     fn note_stuck(&mut self, environment: &mut Environment, now: Now, first: Index, last: Index) {
         let LogRepair { stuck, known, .. } = self;
-        let (since, reported) = stuck.get_or_insert((now.nanoseconds, None));
-        if now.nanoseconds < since.saturating_add(2 * INVENTORY_EVERY) {
+        let (since, reported) = stuck.get_or_insert((now.monotonic(), None));
+        if now.monotonic() < since.saturating_add(INVENTORY_EVERY * 2) {
             return;
         }
         let (first, last) = known.first_gap(first, last).unwrap_or((first.min(last), last));

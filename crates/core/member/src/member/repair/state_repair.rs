@@ -29,7 +29,7 @@ use raft::{Body, Entries, Fetch, Index, NodeId, Reader};
 use state::State;
 
 use super::digests::Divergence;
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::apply::batch::apply_batch;
 use crate::member::common::environment::Environment;
@@ -40,10 +40,10 @@ use crate::member::storage::disk_budget::Disks;
 use crate::member::storage::snapshots::SnapshotPlan;
 use crate::{Batch, DiaryKind, Now, PeerMessage};
 
-/// The delay before the leader's snapshot is requested again, in nanoseconds. A transfer takes time, and may fail.
-const ASK_AGAIN: u64 = 5_000 * MILLISECOND;
-/// The interval between leadership transfers during a repair, in nanoseconds. No peer may be ready to lead yet.
-const TRANSFER_INTERVAL: u64 = 100 * MILLISECOND;
+/// The delay before the leader's snapshot is requested again. A transfer takes time, and may fail.
+const ASK_AGAIN: Duration = Duration::from_secs(5);
+/// The interval between leadership transfers during a repair. No peer may be ready to lead yet.
+const TRANSFER_INTERVAL: Duration = Duration::from_millis(100);
 /// A member under repair still campaigns once in this number of election timeouts.
 const CAMPAIGN_EVERY: u32 = 8;
 
@@ -54,14 +54,14 @@ const NO_COPY: &str =
 /// The progress of the repair of this member's state.
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct StateRepair {
-    /// The time at which this member stopped serving, in nanoseconds. `None` without a repair.
-    since: Option<u64>,
+    /// The time at which this member stopped serving. `None` without a repair.
+    since: Option<Monotonic>,
     /// Whether the state is known to be wrong, and not merely suspect.
     certain: bool,
-    /// The time of the next request for the leader's snapshot, in nanoseconds.
-    ask_at: u64,
-    /// The earliest time of the next leadership transfer, in nanoseconds of the awake clock.
-    transfer_at: u64,
+    /// The time of the next request for the leader's snapshot.
+    ask_at: Monotonic,
+    /// The earliest time of the next leadership transfer.
+    transfer_at: Awake,
     /// The number of attempted leadership transfers since this member started.
     transfer_attempts: usize,
     /// The number of election timeouts during repairs.
@@ -98,7 +98,7 @@ impl StateRepair {
     ///
     /// The first attempt lets Raft choose (`Some(None)`). Later attempts rotate through `others`, because Raft's choice
     /// may be under repair too and return the leadership.
-    fn due_transfer(&mut self, awake: u64, others: &[NodeId]) -> Option<Option<NodeId>> {
+    fn due_transfer(&mut self, awake: Awake, others: &[NodeId]) -> Option<Option<NodeId>> {
         if awake < self.transfer_at || others.is_empty() {
             return None;
         }
@@ -166,7 +166,7 @@ impl StateRepair {
 
     /// Notes that rows changed in this member's memory. The running hash does not show that, so no peer can detect it.
     ///
-    /// If the caller must give up the state, returns the time at which to ask the leader, in nanoseconds.
+    /// If the caller must give up the state, returns the time at which to ask the leader.
     #[must_use]
     pub(in crate::member) fn handle_state_corruption(
         &self,
@@ -174,7 +174,7 @@ impl StateRepair {
         consensus: &Consensus,
         snapshots: &SnapshotPlan,
         now: Now,
-    ) -> Option<u64> {
+    ) -> Option<Monotonic> {
         if self.replaces_state() {
             return None;
         }
@@ -183,6 +183,7 @@ impl StateRepair {
             "memory error: data changed in RAM. The member stops serving and is repaired from its disk or the leader. Test \
                  this machine's memory".to_string(),
         );
+
         // A local repair needs a log that continues from the newest snapshot.
         let can_repair_locally =
             snapshots.newest_index().unwrap_or_default() >= consensus.raft().positions().base.index;
@@ -190,7 +191,10 @@ impl StateRepair {
             environment.fail(DiaryKind::Fatal, NO_COPY.to_owned());
             return None;
         }
-        Some(now.nanoseconds.saturating_add(if can_repair_locally { ASK_AGAIN } else { 0 }))
+
+        // The local repair gets its time first, because it costs the leader nothing.
+        let delay = if can_repair_locally { ASK_AGAIN } else { Duration::ZERO };
+        Some(now.monotonic().saturating_add(delay))
     }
 
     /// Checks whether the local repair can still succeed, after a failed snapshot or a failed read.
@@ -210,7 +214,7 @@ impl StateRepair {
         if consensus.is_only_voter(environment) {
             return environment.fail(DiaryKind::Fatal, NO_COPY.to_owned());
         }
-        self.ask_at = now.nanoseconds;
+        self.ask_at = now.monotonic();
     }
 
     /// Notes that this member's state differs from the leader's, and that no majority has decided which one is wrong.
@@ -234,12 +238,12 @@ impl StateRepair {
 
     /// Records that this member has stopped serving.
     pub(in crate::member) fn begin(&mut self, environment: &mut Environment, now: Now) {
-        self.since.get_or_insert(now.nanoseconds);
+        self.since.get_or_insert(now.monotonic());
         environment.status_due = true;
     }
 
-    /// Marks the state as wrong. The leader is asked for its state from `ask_at` on, in nanoseconds.
-    pub(in crate::member) fn give_up(&mut self, ask_at: u64) {
+    /// Marks the state as wrong. The leader is asked for its state from `ask_at` on.
+    pub(in crate::member) fn give_up(&mut self, ask_at: Monotonic) {
         assert!(self.is_under_way(), "a member stops serving before it gives up its state");
         self.certain = true;
         self.ask_at = ask_at;
@@ -254,7 +258,7 @@ impl StateRepair {
             return false;
         }
         let Some(since) = self.since.take() else { return false };
-        let took = now.nanoseconds.saturating_sub(since) / MILLISECOND;
+        let took = now.monotonic().since(since).as_millis();
         environment
             .diary
             .note(DiaryKind::Repaired, format!("state matches the majority, serving again after {took} ms"));
@@ -285,10 +289,10 @@ impl StateRepair {
             return;
         };
         let has_received = self.received.is_some();
-        if !self.replaces_state() || has_received || now.nanoseconds < self.ask_at {
+        if !self.replaces_state() || has_received || now.monotonic() < self.ask_at {
             return;
         }
-        self.ask_at = now.nanoseconds.saturating_add(ASK_AGAIN);
+        self.ask_at = now.monotonic().saturating_add(ASK_AGAIN);
         // The snapshot must reach the entries in memory, because the log on this disk may be unreadable.
         let above = consensus.raft().held_from().min(machine.applied());
         environment.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
@@ -395,7 +399,7 @@ impl StateRepair {
 
     /// Ends the repair. The new state comes from the snapshot at `taken_at`.
     pub(super) fn finish(&mut self, environment: &mut Environment, now: Now, taken_at: Index) {
-        let took = self.since.take().map_or(0, |since| now.nanoseconds.saturating_sub(since) / MILLISECOND);
+        let took = self.since.take().map_or(0, |since| now.monotonic().since(since).as_millis());
         environment.effects.discarded.extend(self.received.take().map(|received| received.state));
         self.certain = false;
         self.completed += 1;

@@ -6,19 +6,20 @@ pub(super) mod quota;
 pub(super) mod status;
 
 use self::quota::QuotaWarnings;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::{Failure, Now, Reason};
 
-/// How often the figures in the status are renewed while nothing else changes, in nanoseconds.
-const STATUS_EVERY: u64 = 100 * crate::clock::MILLISECOND;
+/// How often the figures in the status are renewed while nothing else changes.
+const STATUS_EVERY: Duration = Duration::from_millis(100);
 
 /// The reports that were made last, so that they are not repeated too often.
 #[derive(Default)]
 pub(super) struct Reports {
     quota: QuotaWarnings,
-    /// When the status was last reported, in nanoseconds.
-    status_shown_at: u64,
+    /// When the status was last reported.
+    status_shown_at: Monotonic,
 }
 
 impl Reports {
@@ -36,9 +37,9 @@ impl Reports {
     #[must_use]
     pub(super) fn take_status_due(&mut self, environment: &mut Environment, now: Now) -> bool {
         let is_due =
-            std::mem::take(&mut environment.status_due) || now.nanoseconds >= self.status_shown_at + STATUS_EVERY;
+            std::mem::take(&mut environment.status_due) || now.monotonic() >= self.status_shown_at + STATUS_EVERY;
         if is_due {
-            self.status_shown_at = now.nanoseconds;
+            self.status_shown_at = now.monotonic();
         }
         is_due
     }

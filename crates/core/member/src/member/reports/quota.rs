@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::{DiaryKind, Failure, Limits, Now, ProtocolId, Reason, Usage};
 
-/// The shortest interval between diary entries about one protocol's refused requests, in nanoseconds.
-const REFUSALS_NOTED_EVERY: u64 = 300_000 * MILLISECOND;
+/// The shortest interval between diary entries about one protocol's refused requests.
+const REFUSALS_NOTED_EVERY: Duration = Duration::from_secs(300);
 
 /// The size of the state relative to the quotas, at the last check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +58,8 @@ impl QuotaState {
 #[derive(Default)]
 pub(super) struct QuotaWarnings {
     fill: QuotaState,
-    /// The time of the last diary entry about each protocol's refused requests, in nanoseconds.
-    refusals_noted: BTreeMap<Option<ProtocolId>, u64>,
+    /// The time of the last diary entry about each protocol's refused requests.
+    refusals_noted: BTreeMap<Option<ProtocolId>, Monotonic>,
 }
 
 impl QuotaWarnings {
@@ -90,8 +90,8 @@ impl QuotaWarnings {
             details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
             details.row_bytes = if is_shared { environment.options.limits.quota_row_bytes } else { 0 };
             let name = own.map_or("a protocol", |usage| usage.name);
-            if self.refusals_noted.get(&protocol).is_none_or(|at| now.nanoseconds >= at + REFUSALS_NOTED_EVERY) {
-                self.refusals_noted.insert(protocol, now.nanoseconds);
+            if self.refusals_noted.get(&protocol).is_none_or(|at| now.monotonic() >= *at + REFUSALS_NOTED_EVERY) {
+                self.refusals_noted.insert(protocol, now.monotonic());
                 environment.diary.note(DiaryKind::Quota, format!("write of {name} refused: {reason}"));
             }
         }

@@ -22,7 +22,7 @@
 //! 3. The connection to the leader breaks. B may still commit, so it fails with an unknown outcome.
 //! 4. The client's next write C fails as not applied. Otherwise C could take effect without B.
 //!
-//! [`leader_change`] covers the requests that a change of the leader interrupts. All times here are in nanoseconds.
+//! [`leader_change`] covers the requests that a change of the leader interrupts.
 
 mod leader_change;
 #[cfg(test)]
@@ -34,7 +34,7 @@ use super::in_doubt::{Destination, InDoubt};
 use super::numbered::Numbered;
 use super::tracer::Tracer;
 use super::window::Window;
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::common::event::{Answer, RequestTag};
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
 use crate::{Failure, NumberMap, Reason, RequestTrace, StreamId};
@@ -67,7 +67,7 @@ pub(in crate::member) struct Forwarder {
     /// The reason for which all requests are refused at present, if any.
     stopped: Option<Reason>,
     next_number: u64,
-    timeout: u64,
+    timeout: Duration,
     failed: u64,
     forwarded: u64,
     pub(super) tracer: Tracer,
@@ -81,7 +81,7 @@ struct PendingRequest {
     joined: Vec<RequestTag>,
     stream: StreamId,
     leader_request: LeaderRequest,
-    deadline: u64,
+    deadline: Monotonic,
     is_urgent: bool,
     /// Where the request was last sent.
     destination: Option<Destination>,
@@ -91,7 +91,12 @@ struct PendingRequest {
 }
 
 impl PendingRequest {
-    fn new(tag: Option<RequestTag>, stream: StreamId, leader_request: LeaderRequest, deadline: u64) -> PendingRequest {
+    fn new(
+        tag: Option<RequestTag>,
+        stream: StreamId,
+        leader_request: LeaderRequest,
+        deadline: Monotonic,
+    ) -> PendingRequest {
         PendingRequest {
             tag,
             joined: Vec::new(),
@@ -120,13 +125,13 @@ impl PendingRequest {
 struct AwaitingApply {
     tag: RequestTag,
     answer: Result<Answer, Failure>,
-    deadline: u64,
+    deadline: Monotonic,
     trace: RequestTrace,
 }
 
 impl Forwarder {
     /// No number from `first_number` on may have been used before a restart.
-    pub(super) fn new(first_number: u64, timeout_nanoseconds: u64, window_bytes: usize) -> Forwarder {
+    pub(super) fn new(first_number: u64, timeout: Duration, window_bytes: usize) -> Forwarder {
         Forwarder {
             pending: Numbered::default(),
             unsent: BTreeSet::new(),
@@ -139,7 +144,7 @@ impl Forwarder {
             answers: Vec::new(),
             stopped: None,
             next_number: first_number,
-            timeout: timeout_nanoseconds,
+            timeout,
             failed: 0,
             forwarded: 0,
             tracer: Tracer::default(),
@@ -149,7 +154,7 @@ impl Forwarder {
     /// Queues a client's request. Consecutive unsent barriers share one request to the leader.
     pub(in crate::member) fn post(
         &mut self,
-        now: u64,
+        now: Monotonic,
         tag: RequestTag,
         stream: StreamId,
         leader_request: LeaderRequest,
@@ -170,7 +175,7 @@ impl Forwarder {
             shared.joined.push(tag);
             return;
         }
-        let trace = RequestTrace { posted: now, ..RequestTrace::default() };
+        let trace = RequestTrace { posted: now.as_nanos(), ..RequestTrace::default() };
         let pending = PendingRequest::new(Some(tag), stream, leader_request, now + self.timeout);
         self.add(PendingRequest { is_urgent, trace, ..pending });
     }
@@ -189,7 +194,7 @@ impl Forwarder {
     }
 
     /// Queues a request of the member itself. The response is dropped.
-    pub(in crate::member) fn post_without_reply(&mut self, now: u64, leader_request: LeaderRequest) {
+    pub(in crate::member) fn post_without_reply(&mut self, now: Monotonic, leader_request: LeaderRequest) {
         self.add(PendingRequest::new(None, StreamId::NONE, leader_request, now + self.timeout));
     }
 
@@ -271,7 +276,7 @@ impl Forwarder {
                 self.unsent.insert(number);
             } else {
                 pending.destination = Some(destination);
-                pending.trace.sent = Some(self.tracer.now);
+                pending.trace.sent = Some(self.tracer.now.as_nanos());
                 pending.trace.number = pending.sent_number(number);
                 sent.push((pending.trace.number, pending.leader_request.clone(), pending.is_urgent));
             }
@@ -290,7 +295,7 @@ impl Forwarder {
             return self.put_back(number);
         }
         let mut pending = self.remove(number).expect("the request was just found");
-        pending.trace.responded = Some(self.tracer.now);
+        pending.trace.responded = Some(self.tracer.now.as_nanos());
         // The old leader's response is valid even if the request is already queued for a retry.
         self.unsent.remove(&number);
         let (outcome, failure): (_, fn(Reason) -> Failure) = match outcome {
@@ -342,7 +347,7 @@ impl Forwarder {
     }
 
     /// Fails the requests that have timed out.
-    pub(in crate::member) fn expire(&mut self, now: u64) {
+    pub(in crate::member) fn expire(&mut self, now: Monotonic) {
         // Numbers are nearly in the order of deadlines: a renumbered request may fail a little late, but never early.
         while let Some((number, pending)) = self.pending.first() {
             if pending.deadline > now {
@@ -362,7 +367,7 @@ impl Forwarder {
     }
 
     /// Fails the answers whose entry was not applied here in time, because this member is cut off or far behind.
-    fn expire_unapplied(&mut self, now: u64) {
+    fn expire_unapplied(&mut self, now: Monotonic) {
         let mut late = Vec::new();
         for awaiting_apply in self.unapplied.values_mut() {
             late.extend(awaiting_apply.extract_if(.., |awaiting_apply| awaiting_apply.deadline <= now));
@@ -375,7 +380,7 @@ impl Forwarder {
     }
 
     fn timed_out(&self) -> Reason {
-        Reason::TimedOut { milliseconds: self.timeout / MILLISECOND }
+        Reason::TimedOut { milliseconds: self.timeout.as_millis() }
     }
 
     /// Releases the answers that wait for entries up to `applied`.

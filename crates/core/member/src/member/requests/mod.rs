@@ -15,6 +15,7 @@ use state::LeaseId;
 
 use self::forwarding::{Forwarder, NUMBER_BITS};
 use self::in_doubt::Destination;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::RequestTag;
@@ -29,8 +30,8 @@ use crate::{Now, PeerMessage, Reason, Refused, StreamId};
 pub(super) struct Requests {
     /// The pending requests.
     pub(super) forwarder: Forwarder,
-    /// After a refusal by the leader, forwarding waits until this time in nanoseconds, or until the soft state changes.
-    forward_again_at: u64,
+    /// After a refusal by the leader, forwarding waits until this time, or until the soft state changes.
+    forward_again_at: Monotonic,
     /// A renewal or an urgent request came since the last drain.
     has_keepalive: bool,
     /// The number of read barriers that clients have requested.
@@ -52,22 +53,22 @@ impl Requests {
         let first_number = random >> (u64::BITS - NUMBER_BITS + 1);
         let limits = &environment.options.limits;
         let mut forwarder = Forwarder::new(first_number, environment.request_timeout(), limits.protocol_window_bytes());
-        forwarder.tracer.threshold = crate::trace::threshold(limits);
-        Requests { forwarder, forward_again_at: 0, has_keepalive: false, barriers: 0 }
+        forwarder.tracer.threshold = Duration::from_nanos(crate::trace::threshold(limits));
+        Requests { forwarder, forward_again_at: Monotonic::START, has_keepalive: false, barriers: 0 }
     }
 
     pub(super) fn barriers(&self) -> u64 {
         self.barriers
     }
 
-    /// The duration from which a request leaves a trace, in nanoseconds.
-    pub(super) fn trace_threshold(&self) -> u64 {
+    /// The duration from which a request leaves a trace.
+    pub(super) fn trace_threshold(&self) -> Duration {
         self.forwarder.tracer.threshold
     }
 
     /// Sets the time that traces record.
     pub(super) fn set_now(&mut self, now: Now) {
-        self.forwarder.tracer.now = now.nanoseconds;
+        self.forwarder.tracer.now = now.monotonic();
     }
 
     /// Queues a client's request for the leader, or refuses it if this member's state is too old.
@@ -90,7 +91,7 @@ impl Requests {
             return self.forwarder.refuse(tag, stream, Reason::NoLeader);
         }
         self.has_keepalive |= is_urgent || matches!(leader_request, LeaderRequest::Lease { renew: true, .. });
-        self.forwarder.post(now.nanoseconds, tag, stream, leader_request, is_urgent);
+        self.forwarder.post(now.monotonic(), tag, stream, leader_request, is_urgent);
     }
 
     pub(super) fn count_barrier(&mut self) {
@@ -104,7 +105,7 @@ impl Requests {
 
     /// Ends the pause that follows a refusal by the leader.
     pub(super) fn retry_now(&mut self) {
-        self.forward_again_at = 0;
+        self.forward_again_at = Monotonic::START;
     }
 
     /// The leader, if requests should be sent to it now.
@@ -112,7 +113,7 @@ impl Requests {
         consensus
             .soft_state()
             .leader
-            .filter(|_| self.forwarder.has_unsent() && now.nanoseconds >= self.forward_again_at)
+            .filter(|_| self.forwarder.has_unsent() && now.monotonic() >= self.forward_again_at)
     }
 
     /// Takes the unsent requests when this member is the leader. Each has its number, and whether it is urgent.
@@ -174,7 +175,7 @@ impl Requests {
         let declined = outcome == LeaderResponse::Declined(Decline::NotLeader);
         if declined && consensus.soft_state().leader == Some(from) && self.forwarder.awaits(number) {
             // Pause before the retry: either a new leader appears soon, or the leadership transfer fails.
-            self.forward_again_at = now.nanoseconds.saturating_add(environment.options.pacing().heartbeat);
+            self.forward_again_at = now.monotonic().saturating_add(environment.options.timeouts().heartbeat);
         }
         self.forwarder.handle_response(number, outcome, machine.applied().0);
     }

@@ -12,7 +12,7 @@ use raft::{Index, Input, LogId, NodeId, SnapshotMeta};
 use super::archiving::Backup;
 use super::disk_space::Space;
 use super::snapshot_transfer::Transfers;
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::SnapshotTransferStep;
@@ -20,9 +20,9 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::{DiaryKind, Now};
 
-/// Requests wait for a snapshot that arrives within this time, in nanoseconds. During a longer transfer they are
+/// Requests wait for a snapshot that arrives within this time. During a longer transfer they are
 /// refused.
-const SHORT_TRANSFER: u64 = 1_000 * MILLISECOND;
+const SHORT_TRANSFER: Duration = Duration::from_secs(1);
 
 /// Bytes by which the log may grow while a compaction waits for the continuous backup.
 const BACKUP_LAG_BYTES: u64 = 64 << 20;
@@ -50,8 +50,8 @@ struct Receiving {
     /// The applied index at the start of the transfer. If that index advances, the member does not depend on the
     /// snapshot.
     applied: Index,
-    /// The time from which the transfer counts as long, in nanoseconds. `None` once it is long.
-    long_from: Option<u64>,
+    /// The time from which the transfer counts as long. `None` once it is long.
+    long_from: Option<Monotonic>,
 }
 
 impl CatchUp {
@@ -112,7 +112,7 @@ impl CatchUp {
     /// Marks the incoming transfer as long once [`SHORT_TRANSFER`] has passed.
     pub(super) fn check_receiving(&mut self, environment: &mut Environment, now: Now) {
         if let Some(receiving) = &mut self.receiving {
-            environment.status_due |= receiving.long_from.take_if(|from| *from <= now.nanoseconds).is_some();
+            environment.status_due |= receiving.long_from.take_if(|from| *from <= now.monotonic()).is_some();
         }
     }
 
@@ -172,7 +172,7 @@ impl CatchUp {
         };
         let per_second = environment.options.limits.transfer_bytes_per_second;
         let is_long = per_second != 0 && left > per_second;
-        let long_from = (!is_long).then(|| now.nanoseconds.saturating_add(SHORT_TRANSFER));
+        let long_from = (!is_long).then(|| now.monotonic().saturating_add(SHORT_TRANSFER));
         self.receiving = Some(Receiving { applied: machine.applied(), long_from });
     }
 

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use raft::{Membership, NodeId};
 
-use crate::clock::MILLISECOND;
+use crate::clock::Monotonic;
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::DiskShortage;
@@ -54,11 +54,11 @@ impl LowSpace {
 pub(in crate::member) struct Space {
     own: Option<DiskShortage>,
     /// The start of this member's shortage, in monotonic nanoseconds and in Unix milliseconds.
-    since: (u64, u64),
+    since: (Monotonic, u64),
     /// The reports of the connected peers that are short.
     peers: BTreeMap<NodeId, DiskSpace>,
-    /// The earliest time of the next leadership transfer, in nanoseconds.
-    hand_over_at: u64,
+    /// The earliest time of the next leadership transfer.
+    hand_over_at: Monotonic,
     /// The size of the state when the shortage last scheduled a snapshot.
     saved_bytes: u64,
     /// The number of election timeouts at which this member considered yielding during the shortage.
@@ -116,11 +116,11 @@ impl Space {
                      refuses writes that add data"
                 );
                 environment.diary.note(DiaryKind::Space, line);
-                self.since = (now.nanoseconds, now.unix_milliseconds);
+                self.since = (now.monotonic(), now.unix_milliseconds);
                 self.saved_bytes = bytes_to_save(machine);
             }
             (Some(_), None) => {
-                let took = now.nanoseconds.saturating_sub(self.since.0) / MILLISECOND;
+                let took = now.monotonic().since(self.since.0).as_millis();
                 let line = format!("disk has space again after {took} ms: writes resume");
                 environment.diary.note(DiaryKind::Space, line);
                 self.election_timeouts = 0;
@@ -202,7 +202,7 @@ impl Space {
         now: Now,
     ) {
         assert!(self.is_short(), "only a full disk causes this transfer");
-        if now.nanoseconds < self.hand_over_at {
+        if now.monotonic() < self.hand_over_at {
             return;
         }
         let status = consensus.raft().status();
@@ -214,8 +214,8 @@ impl Space {
             return;
         };
         // A failed transfer delays requests for an election timeout, so attempts are spaced out.
-        let pause = environment.options.pacing().election_max.saturating_mul(4);
-        self.hand_over_at = now.nanoseconds.saturating_add(pause);
+        let pause = environment.options.timeouts().election_max.saturating_mul(4);
+        self.hand_over_at = now.monotonic().saturating_add(pause);
         let line =
             format!("transfers leadership to {}, because its own disk is full", environment.diary.name(successor));
         environment.diary.note(DiaryKind::Space, line);

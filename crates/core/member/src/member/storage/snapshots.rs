@@ -34,7 +34,7 @@ use state::State;
 use super::disk_budget::Disks;
 use super::disk_space::{Space, bytes_to_save};
 use super::schedule::Unsaved;
-use crate::clock::MILLISECOND;
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::diary::SNAPSHOT_FAILED;
 use crate::member::apply::StateMachine;
 use crate::member::common::diary::text::describe_log_id;
@@ -44,8 +44,8 @@ use crate::member::consensus::Consensus;
 use crate::member::membership::state::MembershipState;
 use crate::{Batch, DiaryKind, Limits, Now};
 
-/// The delay before a failed, required snapshot is retried, in nanoseconds.
-const SAVE_AGAIN_AFTER: u64 = 3_000 * MILLISECOND;
+/// The delay before a failed, required snapshot is retried.
+const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(3);
 
 /// The bytes of compacted history and deleted data that a start may load without making a snapshot due.
 const START_SURPLUS_BYTES: u64 = 32 << 20;
@@ -64,16 +64,16 @@ pub(in crate::member) struct SnapshotPlan {
     smaller: Option<(SnapshotMeta, State)>,
     /// The bytes of log that were applied since the last snapshot was prepared.
     applied_bytes: u64,
-    /// When the last snapshot was prepared, in nanoseconds of the awake clock.
-    prepared_at: u64,
+    /// When the last snapshot was prepared.
+    prepared_at: Awake,
     /// The largest size of data and history since the start, or since their shrinking last made a snapshot due.
     peak_bytes: u64,
-    /// The earliest start of a snapshot that is required regardless of the log's size, in nanoseconds.
-    needed_from: Option<u64>,
+    /// The earliest start of a snapshot that is required regardless of the log's size.
+    needed_from: Option<Monotonic>,
     /// Whether the snapshot in progress is a required one, which is retried after a failure.
     needed: bool,
-    /// The earliest start of a snapshot for a peer after a failure, in nanoseconds.
-    wanted_from: u64,
+    /// The earliest start of a snapshot for a peer after a failure.
+    wanted_from: Monotonic,
     /// Whether the next compaction reaches the newest snapshot, because the log is damaged or the disk is full.
     forces_compaction: bool,
     /// The peers that wait for a snapshot of this leader, each with the entry that the snapshot must reach.
@@ -111,7 +111,7 @@ impl SnapshotPlan {
 
     /// Schedules a snapshot of the current state, or of a later one.
     pub(in crate::member) fn request_now(&mut self) {
-        self.needed_from = Some(0);
+        self.needed_from = Some(Monotonic::START);
     }
 
     /// Schedules a snapshot, and the compaction of the whole log that it covers.
@@ -185,7 +185,7 @@ impl SnapshotPlan {
         let limits = &environment.options.limits;
         let unsaved = Unsaved {
             log_bytes: self.applied_bytes,
-            seconds: (environment.clock.awake() - self.prepared_at) / MILLISECOND / 1_000,
+            seconds: (environment.clock.awake() - self.prepared_at).as_millis() / 1_000,
             state_bytes: bytes_to_save(machine),
         };
         // A full disk leaves the log few segments, so it must be compacted before they fill up.
@@ -193,8 +193,8 @@ impl SnapshotPlan {
         let is_routine = unsaved.log_bytes >= unsaved.log_limit(limits).min(room)
             || (unsaved.is_ripe(limits) && has_turn(environment, consensus, unsaved, now));
 
-        let is_wanted = self.is_snapshot_wanted(consensus, machine) && self.wanted_from <= now.nanoseconds;
-        let needed = self.needed_from.is_some_and(|from| from <= now.nanoseconds);
+        let is_wanted = self.is_snapshot_wanted(consensus, machine) && self.wanted_from <= now.monotonic();
+        let needed = self.needed_from.is_some_and(|from| from <= now.monotonic());
         let due = is_routine || needed || is_wanted || self.smaller.is_some();
         // After a start, the log may be long while no entry is applied yet. There is no state to save then.
         due && !self.under_way && machine.applied() != Index::ZERO
@@ -289,7 +289,7 @@ impl SnapshotPlan {
     ) {
         environment.diary.note(DiaryKind::Snapshot, format!("{SNAPSHOT_FAILED}: {reason}"));
         self.under_way = false;
-        self.wanted_from = now.nanoseconds.saturating_add(SAVE_AGAIN_AFTER);
+        self.wanted_from = now.monotonic().saturating_add(SAVE_AGAIN_AFTER);
         // A routine snapshot waits for the next interval, because the log keeps all entries. Others are retried soon:
         // only a snapshot frees a full disk, and a compacted log is useless without an intact snapshot.
         if std::mem::take(&mut self.needed) || space.is_short() {

@@ -1,47 +1,45 @@
 //! Recent latencies of the disk and of the peers, for the diary. No decision depends on them.
-//!
-//! Times are in nanoseconds unless stated otherwise.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::{NodeId, Ticket};
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::diary::DiskFacts;
 use crate::{Histogram, Now};
 
 /// The length of a measuring window. The worst sync is the maximum over the current and the previous window.
-const WORST_SPAN: u64 = 30_000 * MILLISECOND;
+const WORST_SPAN: Duration = Duration::from_secs(30);
 /// The interval between pings.
-const PING_EVERY: u64 = 1_000 * MILLISECOND;
+const PING_EVERY: Duration = Duration::from_secs(1);
 /// The time after which an unanswered ping is repeated. The peer may have received the ping before its own connection
 /// was ready, and then sent no response.
-const PING_RETRY: u64 = 5_000 * MILLISECOND;
+const PING_RETRY: Duration = Duration::from_secs(5);
 /// The age beyond which a round trip is no longer reported.
-const ROUND_TRIP_AGE_MAX: u64 = 10_000 * MILLISECOND;
+const ROUND_TRIP_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// How long writes of the log take.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     /// The duration of the newest write.
-    newest: Option<u64>,
+    newest: Option<Duration>,
     /// The longest write of the current window, which started at `span_began`.
-    worst: u64,
+    worst: Duration,
     /// The longest write of the previous window.
-    worst_before: u64,
-    span_began: u64,
+    worst_before: Duration,
+    span_began: Monotonic,
     /// The writes in flight, each with its start time.
-    waiting: VecDeque<(Ticket, u64)>,
+    waiting: VecDeque<(Ticket, Monotonic)>,
 }
 
 impl Disk {
     /// Records the duration of the newest write, and of the slowest write since the last report.
-    pub(super) fn synced(&mut self, newest: u64, worst: u64, now: Now) {
-        let elapsed = now.nanoseconds.saturating_sub(self.span_began);
+    pub(super) fn synced(&mut self, newest: Duration, worst: Duration, now: Now) {
+        let elapsed = now.monotonic().since(self.span_began);
         if elapsed >= WORST_SPAN {
-            self.worst_before = if elapsed < 2 * WORST_SPAN { self.worst } else { 0 };
-            self.worst = 0;
-            self.span_began = now.nanoseconds;
+            self.worst_before = if elapsed < WORST_SPAN * 2 { self.worst } else { Duration::ZERO };
+            self.worst = Duration::ZERO;
+            self.span_began = now.monotonic();
         }
         self.newest = Some(newest);
         self.worst = self.worst.max(worst).max(newest);
@@ -49,7 +47,7 @@ impl Disk {
 
     /// Records the start of a write.
     pub(super) fn began(&mut self, ticket: Ticket, now: Now) {
-        self.waiting.push_back((ticket, now.nanoseconds));
+        self.waiting.push_back((ticket, now.monotonic()));
     }
 
     /// This write and all before it are durable.
@@ -60,13 +58,13 @@ impl Disk {
     }
 
     pub(super) fn facts(&self, now: Now) -> Option<DiskFacts> {
-        let waiting = self.waiting.front().map(|&(_, since)| microseconds(now.nanoseconds.saturating_sub(since)));
+        let waiting = self.waiting.front().map(|&(_, since)| microseconds(now.monotonic().since(since)));
         if self.newest.is_none() && waiting.is_none() {
             return None;
         }
-        let recent = now.nanoseconds.saturating_sub(self.span_began) < 2 * WORST_SPAN;
-        let worst = if recent { self.worst.max(self.worst_before) } else { 0 };
-        let newest = self.newest.unwrap_or(0);
+        let recent = now.monotonic().since(self.span_began) < WORST_SPAN * 2;
+        let worst = if recent { self.worst.max(self.worst_before) } else { Duration::ZERO };
+        let newest = self.newest.unwrap_or_default();
         Some(DiskFacts {
             newest_microseconds: microseconds(newest),
             worst_microseconds: microseconds(worst.max(newest)),
@@ -79,12 +77,12 @@ impl Disk {
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoundTrips {
     /// The time of the next round of pings.
-    due: u64,
+    due: Monotonic,
     last_number: u64,
     /// Pings that were not answered yet.
     pending: BTreeMap<NodeId, PendingPing>,
     /// The newest round trip, and when it ended.
-    newest: BTreeMap<NodeId, (u64, u64)>,
+    newest: BTreeMap<NodeId, (Duration, Monotonic)>,
     /// All round trips to each peer.
     all: BTreeMap<NodeId, Histogram>,
 }
@@ -94,33 +92,33 @@ pub(super) struct RoundTrips {
 struct PendingPing {
     /// The number of the newest ping, which was sent at the time `at`.
     number: u64,
-    at: u64,
+    at: Monotonic,
     /// When the first unanswered ping was sent.
-    since: u64,
+    since: Monotonic,
 }
 
 impl RoundTrips {
     /// Starts a round of pings if one is due, and returns its number.
     pub(super) fn due(&mut self, now: Now) -> Option<u64> {
-        if now.nanoseconds < self.due {
+        if now.monotonic() < self.due {
             return None;
         }
-        self.due = now.nanoseconds + PING_EVERY;
+        self.due = now.monotonic() + PING_EVERY;
         self.last_number += 1;
         Some(self.last_number)
     }
 
     /// Makes the next round due at once, for a newly connected peer.
     pub(super) fn ping_soon(&mut self) {
-        self.due = 0;
+        self.due = Monotonic::START;
     }
 
     /// Returns whether to ping this connected peer, and records the ping if so. An unanswered ping blocks the next one
     /// for [`PING_RETRY`].
     pub(super) fn start_ping(&mut self, peer: NodeId, number: u64, now: Now) -> bool {
-        let at = now.nanoseconds;
+        let at = now.monotonic();
         let waiting = self.pending.get(&peer).copied();
-        if waiting.is_some_and(|ping| at.saturating_sub(ping.at) < PING_RETRY) {
+        if waiting.is_some_and(|ping| at.since(ping.at) < PING_RETRY) {
             return false;
         }
         let since = waiting.map_or(at, |ping| ping.since);
@@ -133,9 +131,9 @@ impl RoundTrips {
         let Some(&ping) = self.pending.get(&peer) else { return };
         if ping.number == number {
             self.pending.remove(&peer);
-            let took = now.nanoseconds.saturating_sub(ping.at);
-            self.newest.insert(peer, (took, now.nanoseconds));
-            self.all.entry(peer).or_default().note(took);
+            let took = now.monotonic().since(ping.at);
+            self.newest.insert(peer, (took, now.monotonic()));
+            self.all.entry(peer).or_default().note(took.as_nanos());
         }
     }
 
@@ -152,17 +150,17 @@ impl RoundTrips {
     /// The newest round trip to this peer, in microseconds.
     pub(super) fn newest(&self, peer: NodeId, now: Now) -> Option<u64> {
         let &(took, at) = self.newest.get(&peer)?;
-        (now.nanoseconds.saturating_sub(at) <= ROUND_TRIP_AGE_MAX).then(|| microseconds(took))
+        (now.monotonic().since(at) <= ROUND_TRIP_AGE_MAX).then(|| microseconds(took))
     }
 
     /// The age of the oldest unanswered ping to this peer, in microseconds.
     pub(super) fn unanswered(&self, peer: NodeId, now: Now) -> Option<u64> {
-        self.pending.get(&peer).map(|ping| microseconds(now.nanoseconds.saturating_sub(ping.since)))
+        self.pending.get(&peer).map(|ping| microseconds(now.monotonic().since(ping.since)))
     }
 }
 
-fn microseconds(nanoseconds: u64) -> u64 {
-    (nanoseconds + 500) / 1000
+fn microseconds(time: Duration) -> u64 {
+    (time.as_nanos() + 500) / 1000
 }
 
 #[cfg(test)]
@@ -174,7 +172,7 @@ mod tests {
         let peer = NodeId(2);
         let mut round_trips = RoundTrips::default();
         let mut pings = Vec::new();
-        let at = |second: u64| Now { nanoseconds: second * 1_000 * MILLISECOND, unix_milliseconds: 0 };
+        let at = |second: u64| Now { nanoseconds: Duration::from_secs(second).as_nanos(), unix_milliseconds: 0 };
         for second in 1..12 {
             let number = round_trips.due(at(second)).expect("a ping is due every second");
             if round_trips.start_ping(peer, number, at(second)) {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::{DiaryKind, Now};
 
 /// A series ends after this many nanoseconds without an entry.
-const PAUSE: u64 = 60_000 * MILLISECOND;
+const PAUSE: Duration = Duration::from_secs(60);
 /// The limit of tracked series. At the limit all series restart, which only causes some extra entries.
 const SERIES_MAX: usize = 256;
 
@@ -19,8 +19,8 @@ pub(super) struct DiarySampler {
 #[derive(Clone, Copy, Debug)]
 struct Series {
     count: u64,
-    /// The time of the newest entry, in nanoseconds.
-    last: u64,
+    /// The time of the newest entry.
+    last: Monotonic,
 }
 
 impl DiarySampler {
@@ -29,11 +29,11 @@ impl DiarySampler {
         if self.series.len() >= SERIES_MAX {
             self.series.clear();
         }
-        let series = self.series.entry((kind, series_key(text))).or_insert(Series { count: 0, last: now.nanoseconds });
-        if now.nanoseconds.saturating_sub(series.last) > PAUSE {
+        let series = self.series.entry((kind, series_key(text))).or_insert(Series { count: 0, last: now.monotonic() });
+        if now.monotonic().since(series.last) > PAUSE {
             series.count = 0;
         }
-        series.last = now.nanoseconds;
+        series.last = now.monotonic();
         series.count += 1;
         series.count.is_power_of_two().then_some(series.count)
     }

@@ -1,7 +1,5 @@
 //! Writer of the diary. Raft reports events and their causes. This file adds names, times, and the latencies of the
 //! disk and the peers. No decision depends on the diary.
-//!
-//! Times are in nanoseconds unless stated otherwise.
 
 mod raft_events;
 #[cfg(test)]
@@ -14,17 +12,17 @@ use raft::{Cause, NodeId, SoftState, Ticket, TransferCause, Trigger};
 use super::gauges::{Disk, RoundTrips};
 use super::sampling::DiarySampler;
 use super::text::{Names, transfer};
-use crate::clock::MILLISECOND;
+use crate::clock::{Duration, Monotonic};
 use crate::diary::{Facts, PeerFacts};
 use crate::{DiaryEntry, DiaryKind, Histogram, MemberRole, Now, PeerMessage, RoleChange};
 
 /// The number of role changes that the status keeps.
 const CHANGES_MAX: usize = 64;
 /// A turn that is late by this time counts as a pause of the process.
-const PAUSE_MIN: u64 = 250 * MILLISECOND;
+const PAUSE_MIN: Duration = Duration::from_millis(250);
 /// The number of lease expiries within [`STORM_SPAN`] that gets a diary entry.
 const STORM_MIN: u64 = 16;
-const STORM_SPAN: u64 = 1_000 * MILLISECOND;
+const STORM_SPAN: Duration = Duration::from_secs(1);
 
 /// Collects the member's observations, and turns events into diary entries.
 #[derive(Clone, Debug)]
@@ -42,21 +40,21 @@ pub(in crate::member) struct DiaryWriter {
     log_end: raft::LogId,
     changes: VecDeque<RoleChange>,
     /// When each peer's last message arrived.
-    heard: BTreeMap<NodeId, u64>,
+    heard: BTreeMap<NodeId, Monotonic>,
     /// When the connection to each peer last broke.
-    lost: BTreeMap<NodeId, u64>,
+    lost: BTreeMap<NodeId, Monotonic>,
     /// The peers whose lost connection has no diary entry yet.
     unreported_losses: BTreeSet<NodeId>,
     connected: BTreeSet<NodeId>,
     /// When this member began to campaign, if it does.
-    campaign: Option<u64>,
+    campaign: Option<Monotonic>,
     /// The votes of this member's last pre-vote or election.
     tally: Option<Facts>,
     leader_changes: u64,
     /// The last known leader. Unlike `leader`, it stays set during an election.
     last_leader: Option<NodeId>,
     /// The number of recently expired leases, and the time of the first of these expiries.
-    expired: (u64, u64),
+    expired: (u64, Monotonic),
     disk: Disk,
     round_trips: RoundTrips,
     repeats: DiarySampler,
@@ -89,7 +87,7 @@ impl DiaryWriter {
             tally: None,
             leader_changes: 0,
             last_leader: None,
-            expired: (0, 0),
+            expired: (0, Monotonic::START),
             disk: Disk::default(),
             round_trips: RoundTrips::default(),
             repeats: DiarySampler::default(),
@@ -119,12 +117,12 @@ impl DiaryWriter {
     }
 
     /// Starts a turn. Records a pause if the turn begins long after its `deadline`.
-    pub(in crate::member) fn turn(&mut self, now: Now, deadline: u64) {
-        let before = std::mem::replace(&mut self.now, now).nanoseconds;
-        if now.nanoseconds.saturating_sub(deadline.max(before)) < PAUSE_MIN {
+    pub(in crate::member) fn turn(&mut self, now: Now, deadline: Monotonic) {
+        let before = std::mem::replace(&mut self.now, now).monotonic();
+        if now.monotonic().since(deadline.max(before)) < PAUSE_MIN {
             return;
         }
-        let paused = milliseconds(now.nanoseconds.saturating_sub(before));
+        let paused = milliseconds(now.monotonic().since(before));
         let facts = Facts { took_milliseconds: Some(paused), ..Facts::default() };
         let reason = "no CPU time, or the process was stopped";
         self.write(DiaryKind::Paused, format!("paused for {paused} ms: {reason}"), facts);
@@ -132,7 +130,7 @@ impl DiaryWriter {
 
     /// A message of this peer arrived.
     pub(in crate::member) fn heard(&mut self, peer: NodeId) {
-        self.heard.insert(peer, self.now.nanoseconds);
+        self.heard.insert(peer, self.now.monotonic());
     }
 
     /// Records a new connection to this peer.
@@ -145,7 +143,7 @@ impl DiaryWriter {
 
     /// The connection to this peer broke.
     pub(in crate::member) fn lost(&mut self, peer: NodeId) {
-        self.lost.insert(peer, self.now.nanoseconds);
+        self.lost.insert(peer, self.now.monotonic());
         self.connected.remove(&peer);
         self.round_trips.lost(peer);
         // The entry waits until `take`, because Raft may report the more specific loss of the leader.
@@ -164,7 +162,7 @@ impl DiaryWriter {
 
     /// Records the duration of the newest write, and of the slowest write since the last report.
     pub(in crate::member) fn synced(&mut self, newest: u64, worst: u64) {
-        self.disk.synced(newest, worst, self.now);
+        self.disk.synced(Duration::from_nanos(newest), Duration::from_nanos(worst), self.now);
     }
 
     /// Returns the pings that are due. Regular pings ensure that an entry about a fault has recent round trips.
@@ -189,12 +187,12 @@ impl DiaryWriter {
     pub(in crate::member) fn expired(&mut self, count: u64) {
         if count > 0 {
             if self.expired.0 == 0 {
-                self.expired.1 = self.now.nanoseconds;
+                self.expired.1 = self.now.monotonic();
             }
             self.expired.0 += count;
         }
         let (count, since) = self.expired;
-        if count > 0 && self.now.nanoseconds.saturating_sub(since) >= STORM_SPAN {
+        if count > 0 && self.now.monotonic().since(since) >= STORM_SPAN {
             self.expired.0 = 0;
             if count >= STORM_MIN {
                 let facts = Facts { count: Some(count), ..Facts::default() };
@@ -282,16 +280,16 @@ impl DiaryWriter {
     }
 
     fn silence_of(&self, peer: NodeId) -> Option<u64> {
-        self.heard.get(&peer).map(|&heard| milliseconds(self.now.nanoseconds.saturating_sub(heard)))
+        self.heard.get(&peer).map(|&heard| milliseconds(self.now.monotonic().since(heard)))
     }
 
     fn lost_ago(&self, peer: NodeId) -> Option<u64> {
-        self.lost.get(&peer).map(|&lost| milliseconds(self.now.nanoseconds.saturating_sub(lost)))
+        self.lost.get(&peer).map(|&lost| milliseconds(self.now.monotonic().since(lost)))
     }
 
     /// How long this member has been campaigning, in milliseconds.
     fn campaigning(&self) -> Option<u64> {
-        self.campaign.map(|since| milliseconds(self.now.nanoseconds.saturating_sub(since)))
+        self.campaign.map(|since| milliseconds(self.now.monotonic().since(since)))
     }
 
     fn cause(&self, cause: &Cause) -> String {
@@ -422,8 +420,8 @@ fn includes_latencies(kind: DiaryKind) -> bool {
 }
 
 /// Converts to the nearest millisecond.
-fn milliseconds(nanoseconds: u64) -> u64 {
-    (nanoseconds + MILLISECOND / 2) / MILLISECOND
+fn milliseconds(time: Duration) -> u64 {
+    (time + Duration::from_millis(1) / 2).as_millis()
 }
 
 pub(in crate::member) fn role_of(role: raft::Role) -> MemberRole {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use raft::{Envelope, Message};
 
+use super::MILLISECOND;
 use super::{Answer, Ask, Ensemble, Event, Failure, Limits, RequestTag};
-use crate::clock::MILLISECOND;
 use crate::{DiaryKind, PeerMessage, Reason, Timing};
 
 /// The resolution of the test clock.

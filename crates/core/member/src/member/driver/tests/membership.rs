@@ -7,6 +7,7 @@ use raft::{Ballot, Index, Lane, LogId, NodeId, Recovered, SnapshotMeta, Term};
 use state::State;
 
 use super::{Answer, Ensemble, Event, Limits, Member, RequestTag, SPECS, protocols};
+use crate::clock::Monotonic;
 use crate::member::PeerKind;
 use crate::release::{QUESTIONS_VERSION, Release};
 use crate::roster::Roster;
@@ -201,7 +202,7 @@ fn a_new_member_whose_file_lists_it_as_a_founder_joins() {
         ensemble.pass(Duration::from_secs(5));
         let membership = &ensemble.seat(new).member.cluster.state;
         assert!(membership.ensemble_id() != 0 && membership.applied().is_voter(new));
-        assert_eq!(membership.retires_at(), u64::MAX, "the member considers itself removed");
+        assert_eq!(membership.retires_at(), Monotonic::NEVER, "the member considers itself removed");
         ensemble.restart();
     }
 }
@@ -248,7 +249,11 @@ fn another_ensemble_keeps_no_member_from_joining() {
     let member = &ensemble.seat(new).member;
     assert!(!member.consensus.is_blank() && member.peers().ensemble_id == 0);
     ensemble.step(new, Event::Removed { by: drill });
-    assert_eq!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "the member considers itself removed");
+    assert_eq!(
+        ensemble.seat(new).member.cluster.state.retires_at(),
+        Monotonic::NEVER,
+        "the member considers itself removed"
+    );
 
     ensemble.stalled_lanes.clear();
     ensemble.cut(new, true);
@@ -256,7 +261,11 @@ fn another_ensemble_keeps_no_member_from_joining() {
     ensemble.pass(Duration::from_secs(5));
     assert_ne!(ensemble.seat(new).member.cluster.state.ensemble_id(), 0);
     ensemble.step(new, Event::Removed { by: first });
-    assert_ne!(ensemble.seat(new).member.cluster.state.retires_at(), u64::MAX, "the member ignores its own ensemble");
+    assert_ne!(
+        ensemble.seat(new).member.cluster.state.retires_at(),
+        Monotonic::NEVER,
+        "the member ignores its own ensemble"
+    );
 }
 
 #[test]

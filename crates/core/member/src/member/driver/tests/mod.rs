@@ -37,12 +37,15 @@ use bytes::Bytes;
 use raft::{Envelope, Message, NodeId, Recovered, SnapshotMeta, Ticket};
 use state::{DecisionQueue, History, LeaseId, State, TableId, TableSpec, Transaction};
 
-use crate::clock::{MILLISECOND, Now};
+use crate::clock::Now;
 use crate::member::{Answer, Event, Job, Member, Published, RequestTag};
 use crate::{
     Context, DiaryEntry, DiaryKind, Failure, LeaseRenewal, Limits, MemberAddress, MemberOptions, PeerMessage, Protocol,
     ProtocolId, Status, Step, StreamId, Timing,
 };
+
+/// In nanoseconds, as the member's interface counts time.
+const MILLISECOND: u64 = 1_000_000;
 
 const TABLE: TableId = TableId(0x10);
 /// A table that the first release lacks.

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use state::LeaseId;
 
+use super::MILLISECOND;
 use super::state_repair::damage;
 use super::upgrade::introduce;
 use super::warm_up::turn;
 use super::{ANNEX, ANNEX_TABLE, Answer, Ask, Ensemble, Event, Limits, NodeId, RequestTag, SHELF, TABLE};
-use crate::clock::MILLISECOND;
 use crate::{DiaryKind, Failure, ProtocolId, ProtocolWork, Reason, StreamId, Timing};
 
 const ROWS: u64 = 4_000;

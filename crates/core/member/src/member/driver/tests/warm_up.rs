@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
+use super::MILLISECOND;
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Limits, NodeId, RequestTag, SHELF, STREAM, TABLE};
-use crate::clock::MILLISECOND;
 
 const PUTS: u64 = 3_000;
 

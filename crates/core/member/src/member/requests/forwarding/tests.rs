@@ -6,7 +6,7 @@ use raft::{Index, LogId, NodeId, Term};
 use super::*;
 use crate::ProtocolId;
 
-const TIMEOUT: u64 = 100 * MILLISECOND;
+const TIMEOUT: Duration = Duration::from_millis(100);
 
 fn entry(index: u64, term: u64) -> LogId {
     LogId::new(Term(term), Index(index))
@@ -30,14 +30,14 @@ fn decide() -> LeaderRequest {
 /// entry is not applied.
 fn check(leader_request: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<(RequestTag, Result<Answer, Failure>)> {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
-    forwarder.post(0, RequestTag(7), StreamId(3), leader_request, false);
+    forwarder.post(Monotonic::START, RequestTag(7), StreamId(3), leader_request, false);
     forwarder.send(to_first(), true);
     if let Some(outcome) = outcome {
         forwarder.handle_response(1, outcome, 8);
     }
-    forwarder.expire(TIMEOUT - 1);
+    forwarder.expire(Monotonic::from_nanos(TIMEOUT.as_nanos() - 1));
     assert_eq!(forwarder.take_answers(), [], "nothing fails before its time");
-    forwarder.expire(TIMEOUT);
+    forwarder.expire(Monotonic::START + TIMEOUT);
     let answers = forwarder.take_answers();
     // Applying the entry after the timeout gives no second answer.
     forwarder.applied(9);
@@ -47,7 +47,7 @@ fn check(leader_request: LeaderRequest, outcome: Option<LeaderResponse>) -> Vec<
 
 #[test]
 fn an_answer_whose_entry_is_not_applied_here_in_time_is_a_failure() {
-    let timed_out = || Reason::TimedOut { milliseconds: TIMEOUT / MILLISECOND };
+    let timed_out = || Reason::TimedOut { milliseconds: TIMEOUT.as_millis() };
     let decided = LeaderResponse::Decided { index: 9, reply: Bytes::new() };
     assert_eq!(check(decide(), Some(decided)), [(RequestTag(7), Err(Failure::Unknown(timed_out())))]);
     let barrier = LeaderResponse::Barrier { index: 9 };
@@ -56,7 +56,7 @@ fn an_answer_whose_entry_is_not_applied_here_in_time_is_a_failure() {
 
 #[test]
 fn a_timed_out_write_is_unknown_and_a_timed_out_read_is_not_applied() {
-    let timed_out = || Reason::TimedOut { milliseconds: TIMEOUT / MILLISECOND };
+    let timed_out = || Reason::TimedOut { milliseconds: TIMEOUT.as_millis() };
     assert_eq!(check(decide(), None), [(RequestTag(7), Err(Failure::Unknown(timed_out())))]);
     assert_eq!(check(LeaderRequest::Barrier, None), [(RequestTag(7), Err(Failure::NotApplied(timed_out())))]);
 }
@@ -64,7 +64,7 @@ fn a_timed_out_write_is_unknown_and_a_timed_out_read_is_not_applied() {
 #[test]
 fn a_transfer_request_is_retried_until_its_target_leads() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
-    forwarder.post(0, RequestTag(7), StreamId::NONE, LeaderRequest::Lead { to: Some(NodeId(2)) }, false);
+    forwarder.post(Monotonic::START, RequestTag(7), StreamId::NONE, LeaderRequest::Lead { to: Some(NodeId(2)) }, false);
     forwarder.send(to_first(), true);
     forwarder.leader_lost();
     forwarder.led_by(NodeId(3));
@@ -81,11 +81,11 @@ fn in_doubt() -> Forwarder {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
     forwarder.entry_applied(entry(7, 3), true);
     for tag in [1, 2] {
-        forwarder.post(0, RequestTag(tag), StreamId(3), decide(), false);
+        forwarder.post(Monotonic::START, RequestTag(tag), StreamId(3), decide(), false);
     }
     forwarder.send(to_first(), true);
     forwarder.leader_changed();
-    forwarder.post(0, RequestTag(3), StreamId(3), decide(), false);
+    forwarder.post(Monotonic::START, RequestTag(3), StreamId(3), decide(), false);
     assert_eq!(send_to_second(&mut forwarder), [0; 0], "no request overtakes one in doubt");
     assert_eq!(forwarder.take_answers(), []);
     forwarder
@@ -145,7 +145,7 @@ fn a_request_that_may_be_in_the_log_is_never_retried_without_a_response() {
 #[test]
 fn an_entry_of_a_later_term_in_the_log_proves_nothing_about_the_former_leader() {
     let mut forwarder = Forwarder::new(1, TIMEOUT, usize::MAX);
-    forwarder.post(0, RequestTag(1), StreamId::NONE, decide(), false);
+    forwarder.post(Monotonic::START, RequestTag(1), StreamId::NONE, decide(), false);
     forwarder.send(Destination::new(NodeId(1), Term(3), entry(8, 4)), true);
     forwarder.leader_changed();
     // The former leader wins term 5, and commits its own entry 8.
@@ -161,7 +161,7 @@ fn no_request_overtakes_a_lost_one_in_a_stream_that_is_already_broken() {
     for tag in [7, 8] {
         let leader_request =
             LeaderRequest::Decide { protocol: ProtocolId(1), client: 0, stream, request: Bytes::new() };
-        forwarder.post(0, RequestTag(tag), stream, leader_request, false);
+        forwarder.post(Monotonic::START, RequestTag(tag), stream, leader_request, false);
     }
     assert_eq!(forwarder.send(to_first(), true).len(), 1, "the second request waits for the window");
     forwarder.mark_stream_broken(stream);

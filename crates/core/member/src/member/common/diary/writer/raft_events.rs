@@ -89,7 +89,7 @@ impl DiaryWriter {
     fn role_changed(&mut self, soft_state: &SoftState) {
         let campaigns = matches!(soft_state.role, raft::Role::PreCandidate | raft::Role::Candidate);
         if campaigns {
-            self.campaign.get_or_insert(self.now.nanoseconds);
+            self.campaign.get_or_insert(self.now.monotonic());
         }
         let because = self.cause(&soft_state.cause);
         let mut facts = self.facts_of(&soft_state.cause);

@@ -14,7 +14,7 @@ const M2: NodeId = NodeId(2);
 const M3: NodeId = NodeId(3);
 
 fn at(milliseconds: u64) -> Now {
-    Now { nanoseconds: milliseconds * MILLISECOND, unix_milliseconds: 1_700_000_000_000 + milliseconds }
+    Now { nanoseconds: milliseconds * 1_000_000, unix_milliseconds: 1_700_000_000_000 + milliseconds }
 }
 
 fn id(term: u64, index: u64) -> LogId {
@@ -25,12 +25,12 @@ fn id(term: u64, index: u64) -> LogId {
 fn diary() -> DiaryWriter {
     let names = [M1, M2, M3].map(|id| (id, format!("m{}", id.0))).into();
     let mut diary = DiaryWriter::new(M1, names, id(3, 9), at(0));
-    diary.turn(at(900), 900 * MILLISECOND);
+    diary.turn(at(900), Monotonic::from_millis(900));
     diary.heard(M2);
-    diary.turn(at(1000), 1000 * MILLISECOND);
+    diary.turn(at(1000), Monotonic::from_millis(1000));
     diary.lost(M2);
     diary.take();
-    diary.turn(at(1012), 1012 * MILLISECOND);
+    diary.turn(at(1012), Monotonic::from_millis(1012));
     diary
 }
 
@@ -304,11 +304,11 @@ fn an_election_entry_has_cause_votes_and_latencies() {
     diary.began_to_write(Ticket(4));
     let pings = diary.pings();
     assert_eq!(pings, [(M3, PeerMessage::Ping { number: 1 })], "only connected peers are pinged");
-    diary.turn(at(1015), 1015 * MILLISECOND);
+    diary.turn(at(1015), Monotonic::from_millis(1015));
     diary.answered(M3, 1);
     let trigger = Trigger::ConnectionLost { leader: M2 };
     diary.record_raft_event(&role_changed(raft::Role::Candidate, None, Cause::Campaigns(trigger)));
-    diary.turn(at(1020), 1020 * MILLISECOND);
+    diary.turn(at(1020), Monotonic::from_millis(1020));
     diary.record_raft_event(&RaftEvent::Tallied {
         kind: ElectionKind::Vote,
         term: Term(5),
@@ -361,13 +361,13 @@ fn repeated_events_are_sampled() {
         why: VoteRefusal::LeaderAlive(Some(M2)),
     };
     for second in 2..2002 {
-        diary.turn(at(second * 1000), second * 1000 * MILLISECOND);
+        diary.turn(at(second * 1000), Monotonic::from_millis(second * 1000));
         diary.record_raft_event(&refused);
     }
     let times: Vec<Option<u64>> = diary.take().iter().map(|entry| entry.facts.times).collect();
     let powers = (1..11).map(|power| Some(1 << power));
     assert_eq!(times, std::iter::once(None).chain(powers).collect::<Vec<_>>());
-    diary.turn(at(2_100_000), 2_100_000 * MILLISECOND);
+    diary.turn(at(2_100_000), Monotonic::from_millis(2_100_000));
     diary.record_raft_event(&refused);
     assert_eq!(diary.take().len(), 1, "a pause restarts the series");
 }
@@ -375,9 +375,9 @@ fn repeated_events_are_sampled() {
 #[test]
 fn a_late_turn_is_recorded_as_a_pause() {
     let mut diary = diary();
-    diary.turn(at(1300), 1300 * MILLISECOND);
+    diary.turn(at(1300), Monotonic::from_millis(1300));
     assert_eq!(diary.take(), [], "woken when it was due");
-    diary.turn(at(6300), 1350 * MILLISECOND);
+    diary.turn(at(6300), Monotonic::from_millis(1350));
     let entry = diary.take().remove(0);
     assert_eq!(entry.kind, DiaryKind::Paused);
     assert!(entry.text.starts_with("paused for 5000 ms"), "{}", entry.text);
@@ -387,7 +387,7 @@ fn a_late_turn_is_recorded_as_a_pause() {
 fn a_storm_of_expiries_is_one_entry() {
     let mut diary = diary();
     for (time, count) in [(2000, 10), (2500, 7), (2900, 0), (3100, 0), (4000, 3), (9000, 0)] {
-        diary.turn(at(time), time * MILLISECOND);
+        diary.turn(at(time), Monotonic::from_millis(time));
         diary.expired(count);
     }
     let texts: Vec<String> = diary.take().into_iter().map(|entry| entry.text).collect();
@@ -398,7 +398,7 @@ fn a_storm_of_expiries_is_one_entry() {
 fn the_longest_sync_is_forgotten_after_a_while() {
     let mut diary = diary();
     let worst_after = |diary: &mut DiaryWriter, time: u64, took: u64| {
-        diary.turn(at(time), time * MILLISECOND);
+        diary.turn(at(time), Monotonic::from_millis(time));
         diary.synced(took, took);
         diary.disk.facts(diary.now).expect("the disk was measured").worst_microseconds
     };
