@@ -69,6 +69,6 @@ pub(crate) fn served(configuration: &Configuration) -> impl Iterator<Item = &'st
 }
 
 /// Whether the import of a protocol's data is over. `None`: there was none.
-fn is_open(view: &View, protocol: ProtocolId) -> Option<bool> {
+pub(crate) fn is_open(view: &View, protocol: ProtocolId) -> Option<bool> {
     import_status(view, protocol).map(|standing| standing.stage == Stage::Open)
 }

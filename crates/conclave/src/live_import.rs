@@ -62,13 +62,40 @@ pub(crate) fn follow(name: &str, follow: &FollowData, arguments: &ArgMatches) ->
     let members = Members::from_arg_matches(arguments)?;
     crate::runtime()?.block_on(async {
         let reached = connect_cluster(&members.cluster).await?;
-        let reached = ClusterClient { accepts_fewer_members: members.fewer_members, ..reached };
         closed_everywhere(name, &reached.members, &members).await?;
-        if members.replacing.replace {
-            delete_earlier_data(name, &reached, members.replacing.yes).await?;
-        }
-        Ok(follow(arguments, Arc::new(reached)).await.map_err(protocols::with_login_hint)?)
+        let destination = Destination { cluster: reached, protocol: name.to_owned(), flags: members };
+        Ok(follow(arguments, Arc::new(destination)).await.map_err(protocols::with_login_hint)?)
     })
+}
+
+/// The cluster of `conclave import follow`, with the operator's flags.
+struct Destination {
+    cluster: ClusterClient,
+    protocol: String,
+    flags: Members,
+}
+
+impl Target for Destination {
+    fn submit(&self, order: Bytes) -> BoxFuture<'_, Result<Bytes, NoAnswer>> {
+        self.cluster.submit(order)
+    }
+
+    fn print(&self, line: &str) {
+        self.cluster.print(line);
+    }
+
+    fn check_server_count(&self, old_servers: usize) -> Result<(), String> {
+        fewer_members(self.cluster.members.len(), old_servers).filter(|_| !self.flags.fewer_members).map_or(Ok(()), Err)
+    }
+
+    fn replaces_data(&self) -> bool {
+        self.flags.replacing.replace
+    }
+
+    fn delete_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        let deleted = delete_earlier_data(&self.protocol, &self.cluster, self.flags.replacing.yes);
+        Box::pin(async { deleted.await.map_err(|error| format!("{error:#}")) })
+    }
 }
 
 /// Shows the data that the cluster has of a protocol, asks, and deletes them.
@@ -178,7 +205,6 @@ pub(crate) struct ClusterClient {
     pub(crate) credentials: Option<Credentials>,
     /// Which of them answered last.
     place: AtomicUsize,
-    accepts_fewer_members: bool,
 }
 
 pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
@@ -187,7 +213,7 @@ pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<Cluster
 
 impl ClusterClient {
     pub(crate) fn new(members: Vec<Source>, credentials: Option<Credentials>) -> ClusterClient {
-        ClusterClient { members, credentials, place: AtomicUsize::new(0), accepts_fewer_members: false }
+        ClusterClient { members, credentials, place: AtomicUsize::new(0) }
     }
 }
 
@@ -218,10 +244,6 @@ impl Target for ClusterClient {
 
     fn print(&self, line: &str) {
         terminal::print_line(line);
-    }
-
-    fn check_server_count(&self, old_servers: usize) -> Result<(), String> {
-        fewer_members(self.members.len(), old_servers).filter(|_| !self.accepts_fewer_members).map_or(Ok(()), Err)
     }
 }
 

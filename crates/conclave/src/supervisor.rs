@@ -109,12 +109,18 @@ impl Supervisor {
         Ok(Opened { threads, front_end })
     }
 
-    /// Serves the protocol's ports, and its view on the admin address. `None`: a load has closed the protocol.
+    /// Serves the protocol's ports, and its view on the admin address. `None`: a load or an import has closed the protocol.
     pub(crate) async fn listen(&self, opened: Opened, member: &Handle) -> anyhow::Result<Option<Server>> {
         let Opened { threads, front_end } = opened;
         let protocol = deferred_start::protocol_id(self.component.base());
         let view = member.view();
         let component = self.component;
+
+        // A new import may have begun while the old servers held the ports.
+        if self.awaits_import() && deferred_start::is_open(&view, protocol) != Some(true) {
+            return Ok(None);
+        }
+
         let served = self.protocols().into_iter().map(|id| Some((id, component.generation(&view, id)?)));
         let Some(served) = served.collect::<Option<Vec<_>>>() else { return Ok(None) };
         drop(view);
@@ -178,14 +184,16 @@ impl Supervisor {
 
     /// Waits until clients may see the protocol's data.
     async fn until_ready(&self, member: &Handle) {
-        if let Component::Protocol(front_end) = self.component
-            && deferred_start::awaits(&self.configuration, front_end)
-        {
-            deferred_start::until_imported(front_end, member).await;
+        if self.awaits_import() {
+            deferred_start::until_imported(self.component.base(), member).await;
         }
         let protocols = self.protocols();
         let component = self.component;
         member.wait_for_state(move |state| protocols.iter().all(|id| component.generation(state, *id).is_some())).await;
+    }
+
+    fn awaits_import(&self) -> bool {
+        self.component.front_end().is_some_and(|front_end| deferred_start::awaits(&self.configuration, front_end))
     }
 
     /// The protocols whose tables the server reads.

@@ -47,11 +47,16 @@ pub(crate) const CORDONS_LEVEL: i16 = 30;
 /// The first `metadata.version` whose ACLs can name a range of addresses.
 pub(crate) const ADDRESS_RANGES_LEVEL: i16 = 32;
 
-/// The features that a new cluster begins with: the levels that all brokers know from this release on.
-pub(crate) fn first_features(release: &str) -> Vec<(&'static str, i16)> {
+/// The `metadata.version` that a new cluster begins with: that of the release, or the highest one that every member obeys.
+fn first_level(release: &str, formats: Formats) -> i16 {
     let place = RELEASES.iter().position(|known| *known == release).expect("the configuration was checked");
-    let metadata = LEVELS[place];
+    let is_obeyed = |level: &i16| formats_of(METADATA_VERSION, *level) <= formats;
+    LEVELS[..=place].iter().copied().rfind(is_obeyed).unwrap_or(KAFKA_3_9)
+}
 
+/// The features that a new cluster begins with: the levels that all brokers know from this release on.
+pub(crate) fn first_features(release: &str, formats: Formats) -> Vec<(&'static str, i16)> {
+    let metadata = first_level(release, formats);
     let mut features = vec![(METADATA_VERSION, metadata)];
     for (name, level, since) in DEFAULT_LEVELS {
         if since <= metadata {

@@ -23,6 +23,7 @@ fn short_lived_keys() -> Arc<CryptoProvider> {
 #[tokio::test]
 async fn all_bytes_arrive_across_key_updates_although_the_receiver_never_answers() {
     let authority = Authority::new();
+    authority.sign("server", &[(rcgen::DnType::CommonName, "server")]);
     let settings = authority.settings(ClientCertificates::Required);
     let connector =
         TlsConnector::from(Arc::new(settings.load_connecting(short_lived_keys(), &[&version::TLS13]).unwrap()));

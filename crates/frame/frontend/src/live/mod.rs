@@ -69,6 +69,16 @@ pub trait Target: Send + Sync {
     fn check_server_count(&self, _old_servers: usize) -> Result<(), String> {
         Ok(())
     }
+
+    /// Whether the operator wants to begin anew, without the data that the members have.
+    fn replaces_data(&self) -> bool {
+        false
+    }
+
+    /// Deletes those data, if the operator agrees.
+    fn delete_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 }
 
 /// How far the import of a protocol's data is. `None`: there was none.

@@ -25,6 +25,8 @@ pub struct ImportWriter {
     present: RequestId,
     /// The last request of this run.
     last: RequestId,
+    /// Whether earlier data must still go. They stay until the source has delivered something, so a wrong address costs nothing.
+    must_delete: bool,
 }
 
 /// What a request changed.
@@ -53,7 +55,13 @@ impl ImportWriter {
     /// The members do not answer, or cannot import.
     pub async fn begin(target: Arc<dyn Target>, protocol: ProtocolId) -> Result<ImportWriter, String> {
         let last = RequestId { run: node::random(), request: 0 };
-        let mut writer = ImportWriter { target, protocol, status: None, present: RequestId::default(), last };
+        let must_delete = target.replaces_data();
+        let mut writer =
+            ImportWriter { target, protocol, status: None, present: RequestId::default(), last, must_delete };
+        if must_delete {
+            return Ok(writer);
+        }
+
         match writer.ask(&Request { protocol, task: Task::Status }.encode()).await? {
             Reply::Status(status) => {
                 writer.present = status.as_ref().map_or(RequestId::default(), |status| status.id);
@@ -83,7 +91,8 @@ impl ImportWriter {
     ///
     /// # Errors
     /// The import began with other addresses, or the members do not answer.
-    pub async fn claim(&self, addresses: &[String]) -> Result<(), String> {
+    pub async fn claim(&mut self, addresses: &[String]) -> Result<(), String> {
+        self.delete_earlier_data().await?;
         let addresses = addresses.join(",").to_lowercase();
         let task = Task::Claim { addresses: addresses.as_bytes() };
         match self.ask(&Request { protocol: self.protocol, task }.encode()).await? {
@@ -111,6 +120,7 @@ impl ImportWriter {
         position: &[u8],
         is_equal: bool,
     ) -> Result<WriteOutcome, String> {
+        self.delete_earlier_data().await?;
         let mut outcome = WriteOutcome::default();
         loop {
             self.last.request += 1;
@@ -139,6 +149,14 @@ impl ImportWriter {
                 return Ok(outcome);
             }
         }
+    }
+
+    async fn delete_earlier_data(&mut self) -> Result<(), String> {
+        if self.must_delete {
+            self.target.delete_data().await?;
+            self.must_delete = false;
+        }
+        Ok(())
     }
 
     async fn ask(&self, request: &Bytes) -> Result<Reply, String> {

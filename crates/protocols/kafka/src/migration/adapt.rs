@@ -8,7 +8,7 @@ use super::listed;
 use super::replica::change;
 use crate::prepare::{InvalidSetting, address_range, invalid_setting, tiered_topics};
 use crate::records::{ConfigRecord, FeatureLevelRecord};
-use crate::releases::{KAFKA_3_9, SUPPORTED_FEATURES};
+use crate::releases::{ADDRESS_RANGES_LEVEL, KAFKA_3_9, SUPPORTED_FEATURES};
 use crate::tables::{METADATA_VERSION, Tables};
 
 /// Changes what has to change. Returns lines for the report.
@@ -66,12 +66,15 @@ fn tiered_storage(tables: Tables<'_>) -> Option<String> {
 
 fn refuse_guards(tables: Tables<'_>) -> Result<(), String> {
     let ranges = tables.access_entries().into_iter().filter(|entry| entry.host.contains('/'));
-    let ranges = ranges.filter(|entry| address_range(&entry.host).is_none());
+    // Below that level, Kafka compares such a host as plain text, so the entry has had no effect.
+    let knows_ranges = tables.metadata_version() >= ADDRESS_RANGES_LEVEL;
+    let ranges = ranges.filter(|entry| !knows_ranges || address_range(&entry.host).is_none());
     let ranges: BTreeSet<String> =
         ranges.map(|entry| format!("{} from {} on {:?}", entry.principal, entry.host, entry.resource_name)).collect();
     if !ranges.is_empty() {
         return Err(format!(
-            "the address ranges of these ACLs need a form like 10.0.0.0/8 or fd00::/8. Replace them before the move: {}",
+            "address ranges in ACLs need the release version 4.4, and a form like 10.0.0.0/8 or fd00::/8. \
+             Replace or delete these ACLs before the move: {}",
             listed(ranges)
         ));
     }

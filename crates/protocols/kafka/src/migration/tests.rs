@@ -350,6 +350,13 @@ fn no_level_of_kafka_4_4_falls_and_address_ranges_stay() {
 }
 
 #[test]
+fn an_address_range_that_kafka_has_ignored_does_not_come_into_force() {
+    let range = AccessControlEntryRecord { host: "10.0.0.0/8".into(), ..AccessControlEntryRecord::default() };
+    let log = Log::new(&[1]).with(feature(METADATA_VERSION, 29)).with(range);
+    assert_refused(&[&log.at(1)], "need the release version 4.4");
+}
+
+#[test]
 fn the_features_of_a_later_release_are_lowered_only_on_request() {
     let node = Log::new(&[1]).with(feature("share.version", 9)).at(1);
     assert_refused(&[&node], "--lower-features");

@@ -1,7 +1,7 @@
 //! Epochs of the metadata log: each leader begins one. The first one also begins the log.
 
 use node::Context;
-use state::{LeaseId, Transaction};
+use state::{Formats, LeaseId, Transaction};
 
 use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::log_writer::{LogWriter, append_epoch, append_voters};
@@ -60,8 +60,9 @@ pub(super) fn begin(
         let mut quorum = Quorum { cluster_id, leader, voters, epoch: 1, term: context.term, ..Quorum::default() };
         quorum.has_access_index = true;
         append_epoch(transaction, &mut quorum);
+        let records = first_records(rules, transaction.state().formats());
         let mut writer = LogWriter::new(transaction, quorum);
-        first_records(rules).iter().for_each(|record| writer.append(record));
+        records.iter().for_each(|record| writer.append(record));
         writer.close_batch();
         return true;
     };
@@ -107,8 +108,8 @@ fn is_too_new(tables: Tables<'_>, rules: &Rules) -> bool {
         && [BROKERS, TOPICS].iter().all(|table| tables.0.is_empty(*table))
 }
 
-fn first_records(rules: &Rules) -> Vec<Record> {
-    let features = first_features(rules.first_release).into_iter();
+fn first_records(rules: &Rules, formats: Formats) -> Vec<Record> {
+    let features = first_features(rules.first_release, formats).into_iter();
     let mut records: Vec<Record> =
         features.map(|(name, level)| FeatureLevelRecord { name: name.to_owned(), level }.into()).collect();
     records.push(

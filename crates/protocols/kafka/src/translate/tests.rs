@@ -108,7 +108,7 @@ fn a_node_that_is_broker_too_keeps_only_what_its_controller_had() {
         [("kafka.cluster_id", CLUSTER_ID), ("listen.kafka", "10.0.0.1:9093"), ("listen.peer", "127.0.0.1:7271")];
     assert_states(&translated, &stated);
     assert_states(&translated, &[("kafka.tls_certificate", "")]);
-    for words in ["set process.roles=broker", "offsets.topic.num.partitions: ignored", "ssl.cipher.suites: ignored"] {
+    for words in ["set process.roles=broker", "no effect: offsets.topic.num.partitions", "ssl.cipher.suites: ignored"] {
         assert!(translated.text.contains(words), "{words} in\n{}", translated.text);
     }
     let other = Arguments { cluster_id: Some("3Db5QLSqSZieL3rJBUUegA".into()), ..Arguments::default() };

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{QUICK_TIMEOUT, connect, end_copies, failure, old_services};
 use crate::command::{Outcome, Verdict};
-use crate::migration::convert::WriteLimits;
+use crate::migration::convert::{WriteLimits, service_subject};
 use crate::prepare::moving::Change;
 use crate::serve::{Shared, now_milliseconds};
 use crate::tables::PROTOCOL;
@@ -23,6 +23,7 @@ use crate::tables::bridge::{self, Compared, OldServers};
 pub(crate) const STATUS: &str = "/nacos/bridge";
 pub(crate) const OWN: &str = "/nacos/bridge/own";
 pub(crate) const COPIES: &str = "/nacos/bridge/copies";
+pub(crate) const CHECK: &str = "/nacos/bridge/check";
 pub(crate) const BEGIN: &str = "/nacos/bridge/begin";
 pub(crate) const FINISH: &str = "/nacos/bridge/finish";
 pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
@@ -76,6 +77,7 @@ type Answer = Result<Json<Standing>, (StatusCode, String)>;
 pub(crate) fn add(pages: Pages, shared: &Arc<Shared>) -> Pages {
     let private = Router::new().route(STATUS, get(show)).route(OWN, get(own)).route(COPIES, get(copies));
     let changing = Router::new().route(BEGIN, post(begin)).route(FINISH, post(finish)).route(ABANDON, post(abandon));
+    let changing = changing.route(CHECK, post(check));
     Pages {
         private: pages.private.merge(private.with_state(Arc::clone(shared))),
         changing: pages.changing.merge(changing.with_state(Arc::clone(shared))),
@@ -119,11 +121,14 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
     }))
 }
 
-/// The items of the members that are no copies.
+/// The items of the members that are no copies, and the services that outlast their instances.
 async fn own(State(shared): State<Arc<Shared>>) -> Result<Json<BTreeSet<String>>, (StatusCode, String)> {
     let view = shared.member.barrier().await.map_err(|failure| unavailable(&failure))?;
-    let subjects = tokio::task::spawn_blocking(move || bridge::own_subjects(&view)).await;
-    subjects.map(Json).map_err(|error| unavailable(&error))
+    let subjects = move || {
+        let lasting = registry::services(&view, None, None).filter(|(_, one)| one.persistent || one.configured);
+        bridge::own_subjects(&view).into_iter().chain(lasting.map(|(name, _)| service_subject(&name))).collect()
+    };
+    tokio::task::spawn_blocking(subjects).await.map(Json).map_err(|error| unavailable(&error))
 }
 
 /// The copies of the present bridge, with their [`bridge::digests`].
@@ -133,18 +138,28 @@ async fn copies(State(shared): State<Arc<Shared>>) -> Result<Json<BTreeMap<Strin
     tokio::task::spawn_blocking(digests).await.map(Json).map_err(|error| unavailable(&error))
 }
 
+/// Says whether this member could begin a bridge, and changes nothing.
+async fn check(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
+    checked(&shared, old).await?;
+    show(State(shared)).await
+}
+
 async fn begin(State(shared): State<Arc<Shared>>, Json(old): Json<OldServers>) -> Answer {
+    submit(&shared, Change::Begin(checked(&shared, old).await?)).await?;
+    show(State(shared)).await
+}
+
+/// Refuses old servers that this member cannot read, or whose tokens it would reject.
+async fn checked(shared: &Shared, old: OldServers) -> Result<OldServers, (StatusCode, String)> {
     let ensemble_id = shared.member.members().await.map_err(|failure| unavailable(&failure))?.ensemble_id;
     let old = OldServers { ensemble_id, ..old };
     let unreadable = |failure| (StatusCode::BAD_GATEWAY, format!("cannot read the old servers: {failure}"));
     let source = connect(&old, QUICK_TIMEOUT).map_err(unreadable)?;
     source.services("").await.map_err(unreadable)?;
-    if source.client().token().is_some_and(|token| crate::auth::has_wrong_previous_key(&shared, &token)) {
+    if source.client().token().is_some_and(|token| crate::auth::has_wrong_previous_key(shared, &token)) {
         return Err((StatusCode::CONFLICT, WRONG_KEY.to_owned()));
     }
-
-    submit(&shared, Change::Begin(old)).await?;
-    show(State(shared)).await
+    Ok(old)
 }
 
 async fn finish(State(shared): State<Arc<Shared>>, Json(skips_refused): Json<bool>) -> Answer {

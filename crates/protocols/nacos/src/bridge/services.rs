@@ -369,8 +369,8 @@ mod tests {
         for (threshold, is_configured) in [(0.0, false), (0.5, true)] {
             let mut state = members_with(json!({}), false);
             let service = json!({"ephemeral": false, "protectThreshold": threshold});
-            let instances =
-                json!([{"ip": "10.0.0.1", "port": 1, "weight": 1.0, "clusterName": "C", "ephemeral": false}]);
+            let instances = json!([{"ip": "10.0.0.1", "port": 1, "weight": 1.0, "clusterName": "C",
+                "healthy": true, "enabled": true, "ephemeral": false}]);
             let found = (serde_json::from_value(service).unwrap(), serde_json::from_value(instances).unwrap());
             let wanted = Wanted::of(&state, &name(), found, &Settings::default(), &mut Findings::default()).unwrap();
             for action in wanted.changes(&state, &name()) {

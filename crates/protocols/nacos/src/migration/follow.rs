@@ -12,7 +12,7 @@ use super::present::{self, Consent};
 use super::rows::Rows;
 use super::source::{Api, Source};
 use super::{Options, READ_TIMEOUT, TOKENS, copy};
-use crate::bridge::pages::{ABANDON, BEGIN, FINISH, STATUS, Standing, UPGRADE_FIRST, WAYS_OUT};
+use crate::bridge::pages::{ABANDON, BEGIN, CHECK, FINISH, STATUS, Standing, UPGRADE_FIRST, WAYS_OUT};
 use crate::settings::Settings;
 use crate::tables::accounts::has_administrator;
 use crate::tables::bridge::OldServers;
@@ -127,6 +127,7 @@ async fn begin(
         let cause = "the old servers demand logins, and the members would not: set nacos.admin_password_file";
         return Err(CommandError::Remote(format!("{cause}\n{}", report.trim_end())));
     }
+    check_old_servers(members, &old).await?;
 
     let effect =
         present::effect(members, standing.addresses.as_deref(), addresses, &rows.state, arguments.consent).await?;
@@ -163,6 +164,19 @@ async fn check_members(members: &dyn AdminClient) -> Result<(), CommandError> {
         }
     }
     Ok(())
+}
+
+/// Finds the causes for which the members would refuse to begin, before any data are deleted. An older member cannot tell.
+async fn check_old_servers(members: &dyn AdminClient, old: &OldServers) -> Result<(), CommandError> {
+    let mut refusals = Vec::new();
+    for member in members.members() {
+        match members.request(&member, CHECK, Some(json!(old).to_string())).await {
+            Ok(_) => return Ok(()),
+            Err(error) if matches!(error.status, Some(409 | 502)) => refusals.push(format!("{member}: {error}")),
+            Err(_) => {}
+        }
+    }
+    if refusals.is_empty() { Ok(()) } else { Err(CommandError::Remote(refusals.join("\n"))) }
 }
 
 /// Asks until the bridge has reached a state, or is broken.

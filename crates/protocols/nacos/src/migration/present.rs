@@ -30,7 +30,7 @@ pub(super) struct Consent {
 /// What the start of a bridge does to the members' data.
 #[derive(Default)]
 pub(super) struct Effect {
-    /// The items that are deleted or replaced. The operator must agree if there are any.
+    /// The items that are deleted, replaced or added. The operator must agree if there are any.
     pub(super) lines: Vec<String>,
     /// Whether all data, and the present bridge, must go first.
     pub(super) begins_anew: bool,
@@ -55,14 +55,19 @@ pub(super) async fn effect(
         return with_other_addresses(bridged, &copies, found);
     }
 
-    let mut items: BTreeSet<String> = fetch(members, OWN, None).await?;
+    // Eureka shares the services, so they stay. The bridge merges those of the old servers into them.
+    let own: BTreeSet<String> = fetch(members, OWN, None).await?;
+    let (services, mut items): (BTreeSet<_>, BTreeSet<_>) =
+        own.into_iter().partition(|one| one.starts_with("service/"));
     items.extend(copies.into_keys());
     // Members with logins have an administrator from their start.
     items.remove(&format!("user/{ADMINISTRATOR}"));
     if !items.is_empty() && !consent.replace {
         return Err(refusal("the members have Nacos data already", &listed("at the members", &items)));
     }
-    Ok(Effect { lines: listed("delete", &items), begins_anew: !items.is_empty() || bridged.is_some() })
+
+    let lines = [listed("delete", &items), listed("overwrite, if the old servers have it", &services)].concat();
+    Ok(Effect { lines, begins_anew: !items.is_empty() || bridged.is_some() })
 }
 
 fn with_other_addresses(
@@ -78,7 +83,11 @@ fn with_other_addresses(
         let cause = format!("these servers seem to be another installation than {bridged}, because most data differ");
         return Err(refusal(&cause, &listed("differs", &differing)));
     }
-    Ok(Effect { lines: listed("replace or delete", &differing), begins_anew: false })
+
+    // A clone of the old servers may still have a user who was deleted since.
+    let added = found.into_keys().filter(|subject| !copies.contains_key(subject)).collect();
+    let lines = [listed("replace or delete", &differing), listed("add", &added)].concat();
+    Ok(Effect { lines, begins_anew: false })
 }
 
 fn servers(addresses: &str) -> BTreeSet<&str> {

@@ -118,7 +118,10 @@ async fn a_wrong_command_gets_the_error_of_sentinel_and_the_connection_stays() {
         client.refused(line, error).await;
     }
     client.ok("SENTINEL FLUSHCONFIG").await;
-    assert!(texts(&client.call("SENTINEL HELP").await).contains(&"MONITOR <name> <host> <port> <quorum>"));
+    assert!(
+        texts(&client.call("SENTINEL HELP").await)
+            .contains(&"MONITOR <name> <host> <port> <quorum> [<option> <value> ...]")
+    );
     member.stop().await;
 }
 

@@ -64,7 +64,8 @@ public final class Inventory {
 
     private static void settings(String kind, ConfigDef definitions) {
         for (ConfigDef.ConfigKey key : definitions.configKeys().values()) {
-            if (!key.internalConfig) {
+            // Users can set the internal settings of groups too.
+            if (!key.internalConfig || kind.equals("group")) {
                 print("%s setting %s=%s", kind, key.name, text(key.defaultValue));
             }
         }

@@ -34,7 +34,8 @@ pub const PROMPT: [&str; 3] = [
 /// # Errors
 /// Fails if the server is not installed.
 pub fn compile(folder: &Path) -> anyhow::Result<String> {
-    let jars = crate::chosen_tool("CONCLAVE_EUREKA_SERVER", "eureka-server/jars/*").display().to_string();
+    let jars = crate::chosen_tool("CONCLAVE_EUREKA_SERVER", "eureka-server/jars");
+    let jars = if jars.is_dir() { jars.join("*") } else { jars }.display().to_string();
     // Java can also start from the source, but the compiler would then count as the server's memory.
     compile_classes(&jars, folder, &[super::source("Server.java")])?;
     Ok(format!("{}:{jars}", folder.display()))

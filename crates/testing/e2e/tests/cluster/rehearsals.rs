@@ -4,6 +4,7 @@
 mod loaded;
 mod merged;
 
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use conclave_e2e::binary;
@@ -84,6 +85,17 @@ impl Move<'_> {
     }
 }
 
+/// An installation at whose addresses nothing runs.
+fn stopped(system: &System) -> Old {
+    let [address] = free_addresses();
+    let source = match system.protocol {
+        "etcd" => format!("--endpoints={address}"),
+        "zookeeper" => format!("--quorum={address}:{}", address.rsplit(':').next().unwrap()),
+        _ => address.clone(),
+    };
+    Old { address, source: vec![source] }
+}
+
 fn rehearse_and_move(system: &System, old: &Old, other: &Old) {
     let awaits = format!("{}.awaits_import=true", system.protocol);
     let settings: &[&str] = if system.protocol == "nacos" { &[] } else { &[&awaits] };
@@ -111,6 +123,7 @@ fn rehearse_and_move(system: &System, old: &Old, other: &Old) {
     assert_refused(old, &[], "--replace");
     assert_refused(other, &[], "--replace");
     assert_refused(old, &["--replace"], "--yes");
+    refused(&moving.command(&stopped(system), &["--replace", "--yes"]));
     assert_eq!(moving.items(), ["gone", "kept", "trial"]);
 
     // The move itself, after a start with the wrong installation.
@@ -139,6 +152,53 @@ fn a_move_from_etcd_can_be_rehearsed() {
         .each_ref()
         .map(|server| Old { address: server.address.clone(), source: vec![format!("--endpoints={}", server.address)] });
     rehearse_and_move(&system, &old, &other);
+}
+
+#[test]
+fn a_port_that_becomes_free_stays_closed_during_the_move_after_a_rehearsal() {
+    let folder = tempfile::tempdir().unwrap();
+    let old = RealServer::start(folder.path()).unwrap();
+    let new = Ensemble::start_with(1, &["etcd.awaits_import=true"]).unwrap();
+    let member = &new.members()[0];
+    let copy = |flags: &[&str]| {
+        let mut command = Command::new(binary());
+        command.args(["import", "follow", "etcd", "--admin", &member.admin, "--endpoints", &old.address]).args(flags);
+        let mut follower = Process::start("conclave import follow", &mut command).unwrap();
+        follower.wait_for_line("end of the copy", |line| line.starts_with("following ")).unwrap();
+    };
+
+    // The old server holds the member's port.
+    let held = TcpListener::bind(&member.etcd).unwrap();
+    copy(&[]);
+    well(&["import", "open", "etcd", "--new-history", "--admin", &member.admin]);
+    wait_until("an attempt to open the port", || member.log().contains("Trying again until it works"));
+
+    copy(&["--replace", "--yes"]);
+    drop(held);
+    wait_until("the second wait for an import", || member.log().matches("port for etcd stays closed").count() == 2);
+    assert!(TcpStream::connect(&member.etcd).is_err());
+}
+
+#[test]
+fn a_bridge_asks_before_it_adds_what_only_other_addresses_show_or_overwrites_a_service() {
+    let [old, clone, new] = [(); 3].map(|()| Ensemble::start(1).unwrap());
+    let [old, clone, new] = [&old, &clone, &new].map(|cluster| &cluster.members()[0]);
+    let post = |member: &Member, path: &str| wait_until("a write", || Client::new(&member.nacos).call("POST", path));
+    let follow = |source: &Member, flags: &[&str]| {
+        let mut command = Command::new(binary());
+        command.args(["import", "follow", "nacos", &source.nacos, "--admin", &new.admin]).args(flags);
+        let output = command.output().unwrap();
+        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    post(clone, "/v1/cs/configs?group=G&dataId=gone&content=value");
+    post(new, "/v1/ns/service?serviceName=orders&protectThreshold=0.5");
+
+    let (is_begun, text) = follow(old, &[]);
+    assert!(!is_begun && text.contains("overwrite") && text.contains("orders"), "{text}");
+    assert!(follow(old, &["--yes"]).0);
+
+    let (is_begun, text) = follow(clone, &[]);
+    assert!(!is_begun && text.contains("add: ") && text.contains("gone"), "{text}");
 }
 
 #[test]

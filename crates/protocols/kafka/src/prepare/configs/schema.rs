@@ -112,7 +112,7 @@ pub(super) const GROUP_SETTINGS: &[SettingSpec] = &[
     ("share.session.timeout.ms", Values::Whole(45_000, 60_000), "45000"),
     ("streams.acceptable.recovery.lag", Values::Whole(0, LONG), "10000"),
     ("streams.assignment.interval.ms", Values::Whole(0, 15_000), "1000"),
-    ("streams.assignor.name", Values::Word(&["sticky"]), "sticky"),
+    ("streams.assignor.name", Values::Word(&["sticky"]), ""),
     ("streams.assignor.offload.enable", Values::Boolean, "true"),
     ("streams.heartbeat.interval.ms", Values::Whole(5_000, 15_000), "5000"),
     ("streams.initial.rebalance.delay.ms", Values::Whole(0, INT), "3000"),

@@ -12,9 +12,13 @@ use crate::testing::requests::{configure, plan_topic, reassign, text, upgrade};
 const CORDONED: &str = "cordoned.log.dirs";
 
 fn of_release(first_release: &'static str) -> Leader {
+    with_formats(first_release, Formats::Seventh)
+}
+
+fn with_formats(first_release: &'static str, formats: Formats) -> Leader {
     let super_users = Some("User:admin".to_owned());
     let rules = Rules { first_release, authorization: Some(true), super_users, ..Rules::default() };
-    let mut leader = Leader::new(rules, CLUSTER);
+    let mut leader = Leader::with_formats(rules, CLUSTER, formats);
     for broker in 1..=3 {
         leader.start(broker);
     }
@@ -67,7 +71,8 @@ impl Leader {
 
 #[test]
 fn a_level_that_an_older_member_would_not_obey_waits_for_the_end_of_the_upgrade() {
-    let mut leader = of_release("4.2");
+    let mut leader = with_formats("4.4", Formats::Sixth);
+    assert_eq!(leader.tables().metadata_version(), 29);
     let refusal = leader.ask(&upgrade(METADATA_VERSION, 33, 1)).error_message.unwrap();
     assert!(refusal.contains("conclave upgrade finish"), "{refusal}");
     let loaded = |level: i16| KafkaLoadRules.formats_of(FEATURES, METADATA_VERSION.as_bytes(), &row_value(&level));

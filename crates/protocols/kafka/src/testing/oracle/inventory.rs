@@ -8,7 +8,7 @@ use crate::releases::{NEW_RECORDS, RELEASES, SUPPORTED_FEATURES, first_features}
 use crate::wire::APIS;
 
 /// The beginnings of lines that are left out on purpose.
-const LEFT_OUT: [(&str, &[&str]); 6] = [
+const LEFT_OUT: [(&str, &[&str]); 7] = [
     (
         "members have their own elections, and `conclave member`",
         &[
@@ -31,6 +31,7 @@ const LEFT_OUT: [(&str, &[&str]); 6] = [
             "request DescribeDelegationToken ",
         ],
     ),
+    ("Kafka's controller lists this request, but has no handler for it", &["request DescribeUserScramCredentials "]),
     ("only releases before 3.3-IV3 write these", &["record 7 ", "record 8 "]),
     ("members always have the level 1", &["feature kraft.version "]),
     ("no supported cluster is below the lowest level", &["new records at 7"]),
@@ -44,7 +45,11 @@ fn ours() -> BTreeSet<String> {
     );
     lines.extend(NEW_RECORDS.iter().map(|level| format!("new records at {level}")));
     for release in RELEASES {
-        lines.extend(first_features(release).iter().map(|(name, level)| format!("release {release} {name} {level}")));
+        lines.extend(
+            first_features(release, state::Formats::Seventh)
+                .iter()
+                .map(|(name, level)| format!("release {release} {name} {level}")),
+        );
     }
 
     lines.extend(Record::KINDS.iter().map(|(number, name, version)| format!("record {number} {name} up to {version}")));

@@ -80,9 +80,7 @@ impl OurController {
         let super_users = Some(format!("User:{ANONYMOUS}"));
         let rules =
             Rules { authorization: Some(true), super_users, first_release: first_release(seed), ..Rules::default() };
-        let mut leader = Leader::new(rules, CLUSTER);
-        leader.state.write_as(Formats::Seventh);
-        OurController { leader, next: 0 }
+        OurController { leader: Leader::with_formats(rules, CLUSTER, Formats::Seventh), next: 0 }
     }
 }
 

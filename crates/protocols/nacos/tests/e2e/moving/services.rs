@@ -115,7 +115,8 @@ async fn a_moved_persistent_instance_ends_on_both_sides_and_its_service_can_retu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_persistent_service_with_a_name_that_nacos_now_refuses_can_be_skipped() {
-    let register = "POST /v1/ns/instance?serviceName=G@@订单&clusterName=C&ip=127.0.0.1&port=1&ephemeral=false";
+    let register =
+        "POST /v1/ns/instance?namespaceId=public&serviceName=G@@订单&clusterName=C&ip=127.0.0.1&port=1&ephemeral=false";
     let moving = Move::with(StandIn::new().with(register)).await;
     moving.begin(&["--skip-refused"]).await;
     assert_line(&moving.follow(&["--finish", "--skip-refused"]).await.unwrap(), &["left out", "G/订单"]);

@@ -1,6 +1,7 @@
 //! The move from Kafka's controller, whose metadata log is converted and loaded.
 
 use std::path::Path;
+use std::process::Command;
 
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
@@ -42,8 +43,15 @@ impl Kafka {
         assert_eq!(self.client.ask(&request, 6).unwrap().responses[0].error_code, 0);
     }
 
+    /// Converts a copy of the folder, as the guide does while the controller runs.
     fn convert(&self, backup: &Path) {
-        let log = self.controllers.metadata(3001);
+        let original = self.controllers.metadata(3001);
+        let copy = tempfile::tempdir().unwrap();
+        let mut command = Command::new("cp");
+        command.arg("-r").arg(&original).arg(original.with_file_name("meta.properties")).arg(copy.path());
+        assert!(command.status().unwrap().success());
+
+        let log = copy.path().join(original.file_name().unwrap());
         well(&["import", "kafka", text(&log), "--allow-incomplete", "--output", text(backup)]);
     }
 }

@@ -116,19 +116,27 @@ fn a_move_from_eureka_can_be_rehearsed() {
     let wait_for_instances = |expected: &[&str]| wait_for_list(&mut EurekaClient::when_up(&address).unwrap(), expected);
     wait_for_instances(&["gone UP", "kept UP"]);
 
-    // The old system goes on, while the members follow another installation.
+    // The old system goes on, while the members follow another installation. Copies stay for their lease of an hour.
     restart_with(&mut new, &old_url, &other_url);
     assert_eq!(old.status("DELETE", "/apps/ORDERS/gone").unwrap(), 200);
     register(&mut old, "later");
-    wait_for_instances(&["trial UP"]);
+    wait_for_instances(&["gone UP", "kept UP", "trial UP"]);
 
     // The move itself. No old server has got an instance from the members.
     restart_with(&mut new, &other_url, &old_url);
-    wait_for_instances(&["kept UP", "later UP"]);
+    wait_for_instances(&["gone UP", "kept UP", "later UP", "trial UP"]);
     let mut listed = instances(&old.json("/apps").unwrap());
     listed.sort();
     assert_eq!(listed, ["kept UP", "later UP"]);
     assert_eq!(instances(&other.json("/apps").unwrap()), ["trial UP"]);
+
+    // A copy that an operator removes does not come back in later rounds.
+    let mut member = EurekaClient::when_up(&address).unwrap();
+    for id in ["gone", "trial"] {
+        assert_eq!(member.status("DELETE", &format!("/apps/ORDERS/{id}")).unwrap(), 200);
+    }
+    register(&mut old, "last");
+    wait_for_instances(&["kept UP", "last UP", "later UP"]);
 }
 
 #[test]

@@ -46,12 +46,11 @@ impl Cluster {
         self.tool(line, |tools, name, arguments| tools.comes_to_say(wanted, name, arguments))
     }
 
-    /// The name and the finalized level of each feature.
+    /// The name and the levels of each feature.
     fn levels(&mut self) -> anyhow::Result<Vec<String>> {
         let described = self.run("kafka-features describe")?;
-        let is_wanted = |field: &&str| field.starts_with("Feature:") || field.starts_with("FinalizedVersionLevel:");
-        let fields = described.split(['\t', '\n']).map(str::trim).filter(is_wanted);
-        Ok(fields.map(str::to_owned).collect())
+        let without_epoch = |line: &str| line.split("Epoch:").next().unwrap_or_default().trim().to_owned();
+        Ok(described.lines().map(without_epoch).collect())
     }
 
     /// Gives a share group a dead-letter queue, and starts a consumer that rejects each record.
