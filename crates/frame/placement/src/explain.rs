@@ -223,8 +223,14 @@ impl Inquiry<'_> {
             (_, Answer::No) if explanation.groups.is_empty() => format!("There is no {word}"),
             (_, Answer::No) => format!("No {word} can take the replica"),
         };
-        if need != Need::Nothing && best == Answer::No {
+        if need == Need::Nothing || best != Answer::No {
+            return;
+        }
+        if self.planner.nodes().any(|(id, _)| self.answer(id, need).1 == Some(Decider::Enable)) {
+            explanation.advice = Some("Set allocation to all.".to_owned());
+        } else {
             explanation.advice = Some(self.advice(need));
+            explanation.advises_new_node = true;
         }
     }
 
@@ -420,9 +426,6 @@ impl Inquiry<'_> {
         let rules = &self.planner.rules;
         let refused_by =
             |decider| planner.nodes().map(|(id, _)| id).filter(move |&id| self.answer(id, need).1 == Some(decider));
-        if refused_by(Decider::Enable).next().is_some() {
-            return "Set allocation to all.".to_owned();
-        }
         let mut zones: BTreeSet<&str> = rules.forced_zones.iter().map(String::as_str).collect();
         let is_given_up = |id| planner.is_former(id) || planner.is_draining(id);
         zones.extend(planner.nodes().filter(|&(id, _)| !is_given_up(id)).map(|(_, node)| node.zone.as_str()));

@@ -319,4 +319,6 @@ pub struct ShardExplanation {
     pub groups: Vec<NodeGroup>,
     /// A sentence that tells the operator what to do.
     pub advice: Option<String>,
+    /// Whether the advice is to add a node.
+    pub advises_new_node: bool,
 }

@@ -6,14 +6,7 @@ use axum::http::{HeaderValue, Response, StatusCode};
 use grpc::BodyError;
 use node::{Failure, Reason};
 
-/// The keys of the limits that errors name, for [`node::Handle::note_limit_in`]. The reader of a request notes the limit on its size.
-pub(crate) const LIMITS: &[&str] = &[
-    "eureka.applications",
-    "eureka.instances_per_application",
-    "eureka.metadata_bytes",
-    "eureka.metadata_entries",
-    "eureka.body_depth",
-];
+use crate::wire;
 
 /// Why a request is refused. The text is the body of the answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,9 +40,23 @@ pub(crate) enum Error {
     Loop,
     #[error("{0}")]
     Internal(String),
+    /// A limit with this configuration key causes the inner error. The status counts such refusals.
+    #[error("{1}")]
+    ByLimit(&'static str, Box<Error>),
     /// The ensemble does not decide the request.
     #[error(transparent)]
     Failed(#[from] Failure),
+}
+
+impl From<wire::Error> for Error {
+    fn from(error: wire::Error) -> Error {
+        let invalid = Error::Invalid(error.to_string());
+        match error {
+            wire::Error::TooDeep(_) => invalid.by_limit("eureka.body_depth"),
+            wire::Error::TooManyEntries(_) => invalid.by_limit("eureka.metadata_entries"),
+            _ => invalid,
+        }
+    }
 }
 
 impl From<BodyError> for Error {
@@ -63,6 +70,10 @@ impl From<BodyError> for Error {
 }
 
 impl Error {
+    pub(crate) fn by_limit(self, key: &'static str) -> Error {
+        Error::ByLimit(key, Box::new(self))
+    }
+
     /// The answer in plain text. It may quote the request, so browsers must not guess another type.
     pub(crate) fn into_response(self) -> Response<Body> {
         let mut response = Response::new(Body::from(self.to_string()));
@@ -94,6 +105,7 @@ impl Error {
             Error::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
             Error::Loop => StatusCode::LOOP_DETECTED,
             Error::Internal(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Error::ByLimit(_, error) => error.status(),
             Error::Failed(failure) => match failure.reason() {
                 Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => StatusCode::PAYLOAD_TOO_LARGE,
                 Reason::OverQuota { .. } | Reason::NoSpace { .. } => StatusCode::INSUFFICIENT_STORAGE,

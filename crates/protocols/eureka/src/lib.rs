@@ -1,7 +1,7 @@
 //! The Eureka protocol: service discovery over HTTP, in JSON and XML.
 //!
 //! It has no table of its own. Its instances lie in the crate `registry`, beside those of other protocols, and `mapping` converts
-//! between the registry's values and Eureka's. `docs/protocols.md` has the job of each other module.
+//! between the registry's values and Eureka's. `contributing/protocols.md` has the job of each other module.
 
 mod auth;
 mod browser;

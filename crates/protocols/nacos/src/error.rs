@@ -3,32 +3,7 @@
 use axum::http::StatusCode;
 use node::{Failure, Reason};
 
-/// The keys of the limits that errors name, for [`node::Handle::note_limit_in`]. The reader of a request notes the limit on its size.
-pub(crate) const LIMITS: &[&str] = &[
-    "nacos.max_setup_bytes",
-    "nacos.max_zip_bytes",
-    "nacos.max_zip_entries",
-    "nacos.logins_waiting",
-    "nacos.max_accounts",
-    "nacos.max_grants",
-    "nacos.max_locks",
-    "nacos.max_content_bytes",
-    "nacos.max_details_bytes",
-    "nacos.max_variants",
-    "nacos.max_listeners_per_connection",
-    "nacos.max_config_patterns",
-    "nacos.max_config_matches",
-    "nacos.max_namespaces",
-    "nacos.services",
-    "nacos.instances_per_service",
-    "nacos.instances_per_connection",
-    "nacos.metadata_bytes",
-    "nacos.subscriptions_per_connection",
-    "nacos.cluster_filters",
-    "nacos.service_patterns",
-    "nacos.service_pattern_matches",
-    "limits.client_memory_bytes",
-];
+pub(crate) const CLIENT_MEMORY: &str = "limits.client_memory_bytes";
 
 /// Why a request is refused. The text is the message that the client gets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,9 +57,33 @@ pub(crate) enum Error {
     /// A row or a reply of the leader cannot be decoded.
     #[error("{0}")]
     Internal(String),
+    /// A limit with this configuration key causes the inner error. The status counts such refusals.
+    #[error("{1}")]
+    ByLimit(&'static str, Box<Error>),
     /// The ensemble does not decide the request.
     #[error(transparent)]
     Failed(#[from] Failure),
+}
+
+/// The cause of a refusal whose code the caller chooses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct Cause {
+    pub(crate) text: String,
+    /// The configuration key, if the cause is a limit.
+    pub(crate) limit: Option<&'static str>,
+}
+
+impl Cause {
+    pub(crate) fn limit(key: &'static str, text: String) -> Cause {
+        Cause { text, limit: Some(key) }
+    }
+}
+
+impl From<String> for Cause {
+    fn from(text: String) -> Cause {
+        Cause { text, limit: None }
+    }
 }
 
 impl From<Reason> for Error {
@@ -100,6 +99,27 @@ impl From<prost::DecodeError> for Error {
 }
 
 impl Error {
+    pub(crate) fn by_limit(self, key: &'static str) -> Error {
+        Error::ByLimit(key, Box::new(self))
+    }
+
+    /// The key of the limit that causes this error.
+    pub(crate) fn limit(&self) -> Option<&'static str> {
+        match self {
+            Error::ByLimit(key, _) => Some(key),
+            // The member counts its own limits. Only this one is checked outside it.
+            Error::Failed(Failure::NotApplied(Reason::Overloaded { limit: CLIENT_MEMORY, .. })) => Some(CLIENT_MEMORY),
+            _ => None,
+        }
+    }
+
+    /// Reports the limit to the status, if one causes this error.
+    pub(crate) fn note_limit(&self, member: &node::Handle) {
+        if let Some(key) = self.limit() {
+            member.note_limit(key);
+        }
+    }
+
     /// The `errorCode` of a gRPC response.
     pub(crate) fn grpc_code(&self) -> u32 {
         self.codes().0
@@ -135,6 +155,7 @@ impl Error {
             Error::NoHandler(_) => (302, StatusCode::NOT_FOUND, 30_000),
             Error::Unavailable(_) => UNAVAILABLE,
             Error::Internal(_) => INTERNAL,
+            Error::ByLimit(_, error) => error.codes(),
             Error::Failed(failure) => match failure.reason() {
                 Reason::TooLarge { .. } | Reason::ChangesTooMuch { .. } => (400, StatusCode::PAYLOAD_TOO_LARGE, 5034),
                 Reason::OverQuota { .. } | Reason::NoSpace { .. } => (503, StatusCode::INSUFFICIENT_STORAGE, 5031),

@@ -1,7 +1,7 @@
 //! The Nacos protocol: configuration and service discovery, over gRPC and the HTTP APIs v1, v2 and v3.
 //!
 //! Each subject has one set of operations in `serve`, which knows no transport. `serve::grpc` and `serve::http` parse a request, call
-//! an operation, and write its answer. Services and instances lie in the crate `registry`. `docs/protocols.md` has the job of each module.
+//! an operation, and write its answer. Services and instances lie in the crate `registry`. `contributing/protocols.md` has the job of each module.
 
 mod audit;
 mod auth;

@@ -14,8 +14,6 @@ const RECENT: Duration = Duration::from_secs(3600);
 const LIMITS_MAX: usize = 128;
 /// The most clients that are kept for one limit.
 const CLIENTS_MAX: usize = 3;
-/// Only this many bytes of an error are searched for a limit's key.
-const ERROR_BYTES_MAX: usize = 4096;
 
 /// The refusals by one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,15 +108,6 @@ impl Handle {
     pub fn note_limit(&self, limit: &str) {
         if let Some(meter) = self.meter() {
             meter.note_limit(limit);
-        }
-    }
-
-    /// Notes the first of `keys` that an error names. It suits protocols whose leader replies with the text of the
-    /// error.
-    pub fn note_limit_in(&self, error: &str, keys: &[&str]) {
-        let error = &error[..error.floor_char_boundary(ERROR_BYTES_MAX)];
-        if let Some(key) = keys.iter().find(|key| error.contains(**key)) {
-            self.note_limit(key);
         }
     }
 

@@ -110,6 +110,7 @@ impl From<Error> for BrowseError {
             Error::Invalid(_) | Error::WrongMethod(_) | Error::Incomplete(_) | Error::UnsupportedType => {
                 BrowseErrorKind::Invalid
             }
+            Error::ByLimit(_, error) => return error.as_ref().clone().into(),
             Error::Unauthorized => BrowseErrorKind::LoginNeeded,
             Error::NotFound(_) => BrowseErrorKind::NotFound,
             Error::TooLarge(_) | Error::OverLimit(_) => BrowseErrorKind::TooLarge,

@@ -20,7 +20,7 @@ use node::Handle;
 
 use super::routes::{Operation, Route};
 use super::{Response, Shared, instances, lists, peers};
-use crate::error::{Error, LIMITS};
+use crate::error::Error;
 use crate::front_end::PROTOCOL;
 
 /// A body is in memory as bytes, as an instance, and as a command.
@@ -106,10 +106,10 @@ impl Caller {
         }
     }
 
-    /// Notes the limit that an error names.
+    /// Notes the limit that causes an error.
     pub(super) fn note_limit(&self, error: &Error) {
-        if let Error::Invalid(message) | Error::TooLarge(message) | Error::OverLimit(message) = error {
-            self.member.note_limit_in(message, LIMITS);
+        if let Error::ByLimit(key, _) = error {
+            self.member.note_limit(key);
         }
     }
 

@@ -34,7 +34,7 @@ pub(super) async fn register(caller: &Caller, app: &str, headers: &HeaderMap, bo
     let format = Format::of_content_type(content_type).ok_or(Error::UnsupportedType)?;
     let settings = &caller.shared.settings;
     let instance = wire::read_registration(format, &body, app, settings.body);
-    let instance = instance.map_err(|error| Error::Invalid(error.to_string()))?;
+    let instance = instance?;
     let register = mapping::register(caller.shared.scope.clone(), instance, describe(caller));
     check_metadata(&register.registration.metadata, settings)?;
     match submit(caller, register.clone().into()).await {
@@ -201,12 +201,15 @@ fn dirty_timestamp(query: &str) -> Result<Option<i64>, Error> {
 
 pub(super) fn check_metadata(metadata: &Metadata, settings: &Settings) -> Result<(), Error> {
     let bytes = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
-    let sizes =
-        [("bytes", bytes, settings.metadata_bytes), ("entries", metadata.len(), settings.body.metadata_entries)];
-    match sizes.into_iter().find(|(_, size, limit)| size > limit) {
-        Some((unit, size, limit)) => Err(Error::TooLarge(format!(
-            "the metadata have {size} {unit}, and eureka.metadata_{unit} is {limit}: send less, or raise it"
-        ))),
+    let sizes = [
+        ("bytes", "eureka.metadata_bytes", bytes, settings.metadata_bytes),
+        ("entries", "eureka.metadata_entries", metadata.len(), settings.body.metadata_entries),
+    ];
+    match sizes.into_iter().find(|(_, _, size, limit)| size > limit) {
+        Some((unit, key, size, limit)) => Err(Error::TooLarge(format!(
+            "the metadata have {size} {unit}, and {key} is {limit}: send less, or raise it"
+        ))
+        .by_limit(key)),
         None => Ok(()),
     }
 }
@@ -329,14 +332,14 @@ pub(super) async fn commit_all(
 }
 
 fn refused(refusal: Refusal) -> Error {
-    let over = |what: &str, key: &str, limit: u64| {
-        Error::OverLimit(format!("too many {what}: the limit is eureka.{key} = {limit}. Raise it"))
+    let over = |what: &str, key: &'static str, limit: u64| {
+        Error::OverLimit(format!("too many {what}: the limit is {key} = {limit}. Raise it")).by_limit(key)
     };
     match refusal {
         Refusal::NoInstance | Refusal::NoService => unknown_instance(),
-        Refusal::TooManyServices { limit } => over("applications", "applications", limit),
+        Refusal::TooManyServices { limit } => over("applications", "eureka.applications", limit),
         Refusal::TooManyServiceInstances { limit } => {
-            over("instances of the application", "instances_per_application", limit)
+            over("instances of the application", "eureka.instances_per_application", limit)
         }
         Refusal::Unavailable(message) => Error::Unavailable(message),
         other => Error::Invalid(other.to_string()),

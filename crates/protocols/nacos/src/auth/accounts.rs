@@ -209,6 +209,11 @@ async fn submit(shared: &Shared, caller: &Caller, name: &str, change: Change) ->
         AccountReply { refusal, .. } if refusal.is_empty() => {
             Err(Error::Unavailable("the leader does not know this request: it runs another version".to_owned()))
         }
-        AccountReply { refusal, .. } => Err(Error::Invalid(refusal)),
+        AccountReply { refusal, limit, .. } => {
+            if let Some(key) = limit {
+                caller.member.note_limit(&key);
+            }
+            Err(Error::Invalid(refusal))
+        }
     }
 }

@@ -33,6 +33,7 @@ fn refusal(error: HashError) -> Error {
     match error {
         HashError::Busy { waiting } => {
             Error::OverLimit(format!("too many logins: the limit is nacos.logins_waiting = {waiting}"))
+                .by_limit("nacos.logins_waiting")
         }
         HashError::NoThread(error) => Error::Unavailable(format!("cannot start a thread: {error}")),
         HashError::Failed => Error::Internal("the check of the password failed".to_owned()),

@@ -351,6 +351,7 @@ impl From<Error> for BrowseError {
             Error::Missing(_) | Error::Invalid(_) | Error::Unparsable(_) | Error::NoHandler(_) => {
                 BrowseErrorKind::Invalid
             }
+            Error::ByLimit(_, error) => return error.as_ref().clone().into(),
             Error::TooLarge(_) => BrowseErrorKind::TooLarge,
             Error::Denied(_) => BrowseErrorKind::NotAllowed,
             Error::NoConfig

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use prost::{Message, Oneof};
 use state::{LeaseId, Transaction};
 
+use crate::error::Cause;
 use crate::tables::accounts::{
     self, ACCOUNTS, ADMINISTRATOR, ADMINISTRATOR_ROLE, Permission, Secrets, User, role_key, user_key,
 };
@@ -52,29 +53,36 @@ pub(crate) struct AccountReply {
     /// The reason, if nothing was changed. Empty for a change that the leader does not know.
     #[prost(string, tag = "2")]
     pub(crate) refusal: String,
+    /// The configuration key, if a limit is the reason. Older leaders leave it out.
+    #[prost(string, optional, tag = "3")]
+    pub(crate) limit: Option<String>,
 }
 
 /// The reply is an [`AccountReply`].
 pub(crate) fn prepare(transaction: &mut Transaction<'_>, command: AccountCommand) -> Bytes {
-    let refusal = decide(transaction, command).err();
-    AccountReply { is_done: refusal.is_none(), refusal: refusal.unwrap_or_default() }.encode_to_vec().into()
+    let decided = decide(transaction, command);
+    let is_done = decided.is_ok();
+    let Cause { text, limit } = decided.err().unwrap_or_default();
+    AccountReply { is_done, refusal: text, limit: limit.map(str::to_owned) }.encode_to_vec().into()
 }
 
-fn decide(transaction: &mut Transaction<'_>, mut command: AccountCommand) -> Result<(), String> {
+fn decide(transaction: &mut Transaction<'_>, mut command: AccountCommand) -> Result<(), Cause> {
     let change = command.change.take().ok_or_else(String::new)?;
     let name = command.name.as_str();
     match change {
         Change::CreateAdministrator(_) if accounts::has_administrator(transaction.state()) => {
-            return Err("the administrator exists already".to_owned());
+            return Err("the administrator exists already".to_owned().into());
         }
         Change::CreateAdministrator(secrets) => {
             put(transaction, &user_key(ADMINISTRATOR), &User { secrets, roles: vec![ADMINISTRATOR_ROLE.to_owned()] });
         }
         Change::CreateUser(_) if name == ADMINISTRATOR => {
-            return Err(format!("user '{name}' is the administrator: create it with POST /nacos/v3/auth/user/admin"));
+            return Err(
+                format!("user '{name}' is the administrator: create it with POST /nacos/v3/auth/user/admin").into()
+            );
         }
         Change::CreateUser(_) if accounts::user(transaction.state(), name).is_some() => {
-            return Err(format!("user '{name}' already exist!"));
+            return Err(format!("user '{name}' already exist!").into());
         }
         Change::CreateUser(secrets) => {
             check_room(transaction, &command)?;
@@ -84,12 +92,12 @@ fn decide(transaction: &mut Transaction<'_>, mut command: AccountCommand) -> Res
             let user = accounts::user(transaction.state(), name).ok_or_else(|| format!("user {name} not exist!"))?;
             put(transaction, &user_key(name), &User { secrets, ..user });
         }
-        Change::DeleteUser(()) if name == ADMINISTRATOR => return Err(format!("cannot delete admin: {name}")),
+        Change::DeleteUser(()) if name == ADMINISTRATOR => return Err(format!("cannot delete admin: {name}").into()),
         Change::DeleteUser(()) => {
             transaction.delete(ACCOUNTS, &user_key(name));
         }
         Change::Bind(_) | Change::Unbind(_) if name == ADMINISTRATOR_ROLE => {
-            return Err(format!("role '{name}' belongs to the user {ADMINISTRATOR} alone: use another role"));
+            return Err(format!("role '{name}' belongs to the user {ADMINISTRATOR} alone: use another role").into());
         }
         Change::Bind(user) => bind(transaction, &command, &user)?,
         Change::Unbind(user) => unbind(transaction, name, &user),
@@ -99,10 +107,10 @@ fn decide(transaction: &mut Transaction<'_>, mut command: AccountCommand) -> Res
     Ok(())
 }
 
-fn bind(transaction: &mut Transaction<'_>, command: &AccountCommand, name: &str) -> Result<(), String> {
+fn bind(transaction: &mut Transaction<'_>, command: &AccountCommand, name: &str) -> Result<(), Cause> {
     let mut user = accounts::user(transaction.state(), name).ok_or_else(|| format!("user '{name}' not found!"))?;
     if user.roles.contains(&command.name) {
-        return Err(format!("user '{name}' already bound to the role '{}'!", command.name));
+        return Err(format!("user '{name}' already bound to the role '{}'!", command.name).into());
     }
     check_grants(user.roles.len(), command)?;
     user.roles.push(command.name.clone());
@@ -127,7 +135,7 @@ fn unbind(transaction: &mut Transaction<'_>, role: &str, name: &str) {
     }
 }
 
-fn grant(transaction: &mut Transaction<'_>, command: &AccountCommand, permission: Permission) -> Result<(), String> {
+fn grant(transaction: &mut Transaction<'_>, command: &AccountCommand, permission: Permission) -> Result<(), Cause> {
     let name = &command.name;
     let mut role = accounts::role(transaction.state(), name);
     if role.permissions.contains(&permission) {
@@ -135,7 +143,7 @@ fn grant(transaction: &mut Transaction<'_>, command: &AccountCommand, permission
     }
     if role.permissions.is_empty() {
         if !accounts::users(transaction.state()).any(|(_, user)| user.roles.contains(name)) {
-            return Err(format!("role {name} not found!"));
+            return Err(format!("role {name} not found!").into());
         }
         check_room(transaction, command)?;
     }
@@ -156,18 +164,24 @@ fn revoke(transaction: &mut Transaction<'_>, name: &str, permission: &Permission
     }
 }
 
-fn check_room(transaction: &Transaction<'_>, command: &AccountCommand) -> Result<(), String> {
+fn check_room(transaction: &Transaction<'_>, command: &AccountCommand) -> Result<(), Cause> {
     let limit = command.max_accounts;
     if transaction.state().len(ACCOUNTS) as u64 >= limit {
-        return Err(format!("too many users and roles: the limit is nacos.max_accounts = {limit}"));
+        return Err(Cause::limit(
+            "nacos.max_accounts",
+            format!("too many users and roles: the limit is nacos.max_accounts = {limit}"),
+        ));
     }
     Ok(())
 }
 
-fn check_grants(count: usize, command: &AccountCommand) -> Result<(), String> {
+fn check_grants(count: usize, command: &AccountCommand) -> Result<(), Cause> {
     let limit = command.max_grants;
     if count as u64 >= limit {
-        return Err(format!("too many roles or permissions of one account: the limit is nacos.max_grants = {limit}"));
+        return Err(Cause::limit(
+            "nacos.max_grants",
+            format!("too many roles or permissions of one account: the limit is nacos.max_grants = {limit}"),
+        ));
     }
     Ok(())
 }
@@ -188,7 +202,7 @@ pub(crate) mod tests {
         let mut transaction = state.begin(0);
         let decided = decide(&mut transaction, AccountCommand::decode(&*command.encode_to_vec()).unwrap());
         transaction.finish();
-        decided
+        decided.map_err(|cause| cause.text)
     }
 
     pub(crate) fn permission(resource: &str, action: &str) -> Permission {

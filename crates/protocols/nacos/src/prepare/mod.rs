@@ -41,7 +41,7 @@ impl Protocol for Nacos {
             Kind::Publish(_) | Kind::Remove(_) if moving::is_bridged(transaction.state()) => Verdict::Unknown.into(),
             Kind::Account(command) if moving::changes_copy(transaction.state(), &command) => {
                 let refusal = "the old servers own this account: change it there until the bridge has ended".to_owned();
-                return accounts::AccountReply { is_done: false, refusal }.encode_to_vec().into();
+                return accounts::AccountReply { is_done: false, refusal, limit: None }.encode_to_vec().into();
             }
             Kind::Move(request) => moving::decide(context, transaction, *request),
             Kind::Publish(publish) => configs::publish(context, transaction, publish),

@@ -61,6 +61,6 @@ async fn submit(
         LockReply { refusal, .. } if refusal.is_empty() => {
             Err(Error::Unavailable("the leader does not know this request: it runs another version".to_owned()))
         }
-        LockReply { refusal, .. } => Err(Error::OverLimit(refusal)),
+        LockReply { refusal, .. } => Err(Error::OverLimit(refusal).by_limit("nacos.max_locks")),
     }
 }

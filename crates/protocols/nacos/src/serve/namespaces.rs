@@ -69,7 +69,8 @@ pub(crate) async fn create(
     let limit = put.max_namespaces;
     match submit(caller, Kind::CreateNamespace(put)).await?.verdict() {
         Verdict::TooMany => {
-            Err(Error::OverLimit(format!("too many namespaces: the limit is nacos.max_namespaces = {limit}")))
+            Err(Error::OverLimit(format!("too many namespaces: the limit is nacos.max_namespaces = {limit}"))
+                .by_limit("nacos.max_namespaces"))
         }
         verdict => Ok(verdict == Verdict::Done),
     }
@@ -113,7 +114,8 @@ pub(crate) fn checked(
     if bytes > limit {
         return Err(Error::TooLarge(format!(
             "the name and the description have {bytes} bytes: the limit is nacos.max_details_bytes = {limit}"
-        )));
+        ))
+        .by_limit("nacos.max_details_bytes"));
     }
     Ok(PutNamespace {
         id: id.to_owned(),

@@ -27,7 +27,7 @@ pub(super) fn translate(
     let is_alone = flag(settings, "nacos.standalone", document) == Some(true);
     let mut servers = if is_alone { Vec::new() } else { servers(settings, arguments, port)? };
     if servers.is_empty() {
-        document.remarks.push("the ensemble has one member. For several, name a cluster.conf".to_owned());
+        document.remarks.push("the cluster has one member. For several, name a cluster.conf".to_owned());
         servers.push(own.clone().unwrap_or_else(|| Address::on(LOOPBACK_HOST, port)));
     }
     let place = place_of(own.as_ref(), &servers)?;

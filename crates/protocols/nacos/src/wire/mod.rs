@@ -72,7 +72,8 @@ impl Payload {
         if bytes > limit {
             return Err(Error::TooLarge(format!(
                 "headers too large: {bytes} bytes exceed nacos.max_setup_bytes = {limit}"
-            )));
+            ))
+            .by_limit("nacos.max_setup_bytes"));
         }
         Ok(Payload { metadata: Metadata::decode(metadata).map_err(unparsable)?, body })
     }

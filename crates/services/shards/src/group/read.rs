@@ -245,7 +245,9 @@ impl Group {
             .filter(|_| draft.shard.releasing.is_some() || (!draft.is_served() && draft.failed().next().is_some()))
             .cloned();
         // The next attempt may need no further worker.
-        explanation.advice.take_if(|advice| draft.awaits_retry() && advice.starts_with("Add a"));
+        if draft.awaits_retry() && explanation.advises_new_node {
+            explanation.advice = None;
+        }
         let summary = summary.or_else(|| draft.describe_lost_data().next()).unwrap_or_else(|| explanation.summary());
         explanation.notes.splice(0..0, waits);
         let mut lines = explanation.lines();

@@ -103,7 +103,6 @@ pub(crate) async fn batch(caller: &Caller, headers: &HeaderMap, body: Body) -> R
     let mut response_list: Vec<Reply> = items.iter().map(|_| Reply::default()).collect();
     let refuse = |error: Error| {
         caller.note_limit(&error);
-        caller.member.note_limit_in(&error.to_string(), &["eureka.max_request_bytes"]);
         error.status()
     };
     for wave in waves(&items) {
@@ -209,11 +208,11 @@ pub(super) fn registration(
     if sent.get().len() > limit {
         return Err(Error::TooLarge(format!(
             "the instance has more than eureka.max_request_bytes = {limit}: raise it"
-        )));
+        ))
+        .by_limit("eureka.max_request_bytes"));
     }
     let instance = peer::read_nested(sent, application, settings.body);
-    let register =
-        mapping::register(shared.scope.clone(), instance.map_err(|error| Error::Invalid(error.to_string()))?, client);
+    let register = mapping::register(shared.scope.clone(), instance?, client);
     check_metadata(&register.registration.metadata, settings)?;
     Ok(Register { source: source.into(), ..register })
 }

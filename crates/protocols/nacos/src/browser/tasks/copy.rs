@@ -176,7 +176,7 @@ fn imports(step: Step<'_>, namespace: &str) -> BrowseResult<(Vec<Copied>, Vec<St
     let packed = step.request.bytes("file");
     let _charge = step.caller.member.share().charge(transfer::unpacking_bytes(settings, packed));
     let (publications, unrecognized) =
-        transfer::unpack(settings, packed, namespace, AUTHOR).map_err(|(_, problem)| invalid(&problem))?;
+        transfer::unpack(settings, packed, namespace, AUTHOR).map_err(|(_, cause)| invalid(&cause.text))?;
     let copy = |publication: Publication| {
         let md5 = md5_of(&publication.content);
         Copied::new(publication, md5, None)

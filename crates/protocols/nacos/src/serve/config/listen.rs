@@ -17,7 +17,7 @@ use super::listeners::{Channel, Entry, Owner, OwnerId, Standing};
 use super::read::Audience;
 use super::{ConfigKey, Listener, admit, catch_up};
 use crate::auth::{Action, Resource, authorize, is_enabled};
-use crate::error::{Error, LIMITS};
+use crate::error::{CLIENT_MEMORY, Error};
 use crate::serve::grpc::{Push, Session};
 use crate::serve::{Caller, Shared, now_milliseconds};
 use crate::tables::CHECKSUMS;
@@ -175,8 +175,8 @@ async fn add(
     let mut over_limit = None;
     for listen in admitted {
         match add_one(shared, caller, owner, &listen, is_confirmed) {
-            Err(error @ Error::OverLimit(_)) => {
-                over_limit.get_or_insert_with(|| error.to_string());
+            Err(error @ Error::ByLimit(key, _)) => {
+                over_limit.get_or_insert(key);
                 refuse(&listen, error);
             }
             result => {
@@ -187,8 +187,8 @@ async fn add(
         tokio::task::coop::consume_budget().await;
     }
     // The response is then a success, which names no limit.
-    if let Some(error) = over_limit.filter(|_| !added.is_empty()) {
-        caller.member.note_limit_in(&error, LIMITS);
+    if let Some(key) = over_limit.filter(|_| !added.is_empty()) {
+        caller.member.note_limit(key);
     }
     match refusal {
         Some(error) if added.is_empty() => Err(error),
@@ -251,12 +251,14 @@ fn reserve(session: &Session, count: usize, bytes: usize) -> Result<Charge, Erro
             return Error::from(reason);
         }
         Error::OverLimit(format!("limits.client_memory_bytes has no room for more than {count} listeners: raise it"))
+            .by_limit(CLIENT_MEMORY)
     })
 }
 
 fn too_many(shared: &Shared) -> Error {
     let limit = shared.settings.config.max_listeners;
     Error::OverLimit(format!("too many listeners: the limit is nacos.max_listeners_per_connection = {limit}"))
+        .by_limit("nacos.max_listeners_per_connection")
 }
 
 fn notified(shared: &Shared, owner: OwnerId, mut listens: Vec<Listen>) -> Vec<Listen> {

@@ -8,7 +8,7 @@ use state::State;
 
 use super::{Config, ConfigKey, Variant, admit, names, newest_view};
 use crate::auth::Action;
-use crate::error::Error;
+use crate::error::{CLIENT_MEMORY, Error};
 use crate::serve::{Caller, Shared};
 use crate::tables::configs::{Checksum, Checksums, checksums, config, place};
 use crate::tables::{CONFIGS, IDS, VARIANTS, decode};
@@ -112,7 +112,7 @@ pub(crate) fn load(state: &State, caller: &Caller, keys: Vec<ConfigKey>) -> Resu
     if bytes > limit {
         return Err(Error::TooLarge(format!(
             "the configurations have {bytes} bytes, the limit is {limit}: ask for fewer, or raise limits.client_memory_bytes"
-        )));
+        )).by_limit(CLIENT_MEMORY));
     }
     let _charge = caller.member.share().try_reserve(bytes)?;
     Ok(rows.into_iter().map(|(key, row)| (key, decode(row))).collect())

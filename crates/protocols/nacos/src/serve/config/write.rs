@@ -176,6 +176,7 @@ fn with_name(error: Error, key: &ConfigKey) -> Error {
     match error {
         Error::Invalid(_) | Error::Missing(_) => Error::Invalid(named(&error)),
         Error::TooLarge(_) => Error::TooLarge(named(&error)),
+        Error::ByLimit(limit, _) => Error::TooLarge(named(&error)).by_limit(limit),
         _ => error,
     }
 }
@@ -189,12 +190,14 @@ pub(crate) fn check_publication(settings: &ConfigSettings, publication: &Publica
         return Err(Error::Missing("content"));
     }
     let details_bytes = details.encoded_len() + beta_addresses.len() + cas_md5.len() + source_user.len();
-    for (what, bytes, name, limit) in [
-        ("content has", content.len(), "max_content_bytes", settings.max_content_bytes),
-        ("texts beside the content have", details_bytes, "max_details_bytes", settings.max_details_bytes),
+    for (what, bytes, key, limit) in [
+        ("content has", content.len(), "nacos.max_content_bytes", settings.max_content_bytes),
+        ("texts beside the content have", details_bytes, "nacos.max_details_bytes", settings.max_details_bytes),
     ] {
         if bytes > limit {
-            return Err(Error::TooLarge(format!("the {what} {bytes} bytes: the limit is nacos.{name} = {limit}")));
+            return Err(
+                Error::TooLarge(format!("the {what} {bytes} bytes: the limit is {key} = {limit}")).by_limit(key)
+            );
         }
     }
     Ok(())
@@ -232,7 +235,8 @@ async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy:
         Verdict::Changed => Err(Error::Conflict("Cas publish fail, server md5 may have changed.".to_owned())),
         Verdict::TooMany => Err(Error::Invalid(format!(
             "too many variants of this configuration: the limit is nacos.max_variants = {max_variants}"
-        ))),
+        ))
+        .by_limit("nacos.max_variants")),
         _ => Ok(outcome),
     }
 }

@@ -27,11 +27,18 @@ pub(super) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
 }
 
 /// An operation's refusal has the type of its response. Only a closed connection gets an `ErrorResponse`.
-fn respond<T: Serialize + Default>(type_name: &str, result: Result<T, Error>) -> Result<Payload, Error> {
+fn respond<T: Serialize + Default>(
+    call: &Call<'_>,
+    type_name: &str,
+    result: Result<T, Error>,
+) -> Result<Payload, Error> {
     match result {
         Ok(fields) => Ok(wire::success(type_name, &fields)),
         Err(error @ Error::Unregistered(_)) => Err(error),
-        Err(error) => Ok(wire::refusal(type_name, &error, &T::default())),
+        Err(error) => {
+            error.note_limit(&call.caller.member);
+            Ok(wire::refusal(type_name, &error, &T::default()))
+        }
     }
 }
 
@@ -54,7 +61,7 @@ async fn query(call: &Call<'_>, name: &ConfigName) -> Result<Payload, Error> {
         beta: found.is_beta(),
         tag: found.tag(),
     });
-    respond("ConfigQueryResponse", response)
+    respond(call, "ConfigQueryResponse", response)
 }
 
 async fn publish(call: &Call<'_>, request: ConfigPublishRequest) -> Result<Payload, Error> {
@@ -76,13 +83,13 @@ async fn publish(call: &Call<'_>, request: ConfigPublishRequest) -> Result<Paylo
     let key = ConfigKey::new(&tenant, &group, &data_id);
     let publication = Publication { key, content, details, tag, beta_addresses, cas_md5, source_user };
     let published = config::publish(call.shared, &call.caller, publication).await;
-    respond("ConfigPublishResponse", published.map(|()| Done {}))
+    respond(call, "ConfigPublishResponse", published.map(|()| Done {}))
 }
 
 async fn remove(call: &Call<'_>, name: &ConfigName) -> Result<Payload, Error> {
     let key = ConfigKey::new(&name.tenant, &name.group, &name.data_id);
     let removed = config::remove(call.shared, &call.caller, &key, &Variant::of_tag(&name.tag)).await;
-    respond("ConfigRemoveResponse", removed.map(|()| Done {}))
+    respond(call, "ConfigRemoveResponse", removed.map(|()| Done {}))
 }
 
 async fn listen(call: &Call<'_>, request: ConfigBatchListenRequest) -> Result<Payload, Error> {
@@ -103,7 +110,7 @@ async fn listen(call: &Call<'_>, request: ConfigBatchListenRequest) -> Result<Pa
             .map(|Listen { key, tenant, .. }| ChangedConfig { data_id: &key.data_id, group: &key.group, tenant })
             .collect(),
     });
-    respond("ConfigChangeBatchListenResponse", response)
+    respond(call, "ConfigChangeBatchListenResponse", response)
 }
 
 async fn watch(call: &Call<'_>, request: &ConfigFuzzyWatchRequest) -> Result<Payload, Error> {
@@ -122,8 +129,10 @@ async fn watch(call: &Call<'_>, request: &ConfigFuzzyWatchRequest) -> Result<Pay
     let (code, what, limit) = match watching {
         Ok(Watching::TooManyPatterns) => (TOO_MANY_PATTERNS, "patterns", settings.max_patterns),
         Ok(Watching::TooManyMatches) => (TOO_MANY_MATCHES, "matches", settings.max_matches),
-        other => return respond(RESPONSE, other.map(|_| Done {})),
+        other => return respond(call, RESPONSE, other.map(|_| Done {})),
     };
-    let message = format!("too many {what} in a fuzzy watch: the limit is nacos.max_config_{what} = {limit}");
+    let key = format!("nacos.max_config_{what}");
+    call.caller.member.note_limit(&key);
+    let message = format!("too many {what} in a fuzzy watch: the limit is {key} = {limit}");
     Ok(wire::refusal_with(RESPONSE, 500, code, &message, &Done {}))
 }

@@ -21,7 +21,6 @@ use super::push::Maker;
 use super::reader::{Reader, incomplete};
 use super::transit::{Pieces, UNREAD};
 use super::{Push, Session, Stage};
-use crate::error::LIMITS;
 use crate::serve::transport::Transport;
 use crate::serve::{config, naming, ports};
 use crate::wire::connection::{Acknowledgement, SETUP_ACKNOWLEDGEMENT, Setup};
@@ -95,7 +94,8 @@ pub(in crate::serve) fn open(transport: Arc<Transport>, body: Body) -> Response<
     let (output, items) = mpsc::channel(1);
     tokio::spawn(async move {
         let settings = transport.shared.settings.connection;
-        let mut reader = Reader::new(body, ("nacos.max_setup_bytes", settings.max_setup_bytes));
+        let mut reader =
+            Reader::new(body, ("nacos.max_setup_bytes", settings.max_setup_bytes), transport.member.clone());
         let registration = Registration { transport, session: None };
         let status = match registration.serve(&mut reader, &output).await {
             // After the status OK, Python's client does not connect again.
@@ -144,7 +144,6 @@ impl Registration {
     async fn serve(mut self, reader: &mut Reader, output: &Output) -> Result<&'static str, Status> {
         let transport = Arc::clone(&self.transport);
         let (setup, client_ip, _labels) = Box::pin(read_setup(&transport, reader)).await.inspect_err(|status| {
-            transport.member.note_limit_in(status.message(), LIMITS);
             if status.code() != Code::Cancelled {
                 info!(client = %transport.peer, "gRPC set-up refused: {}", status.message());
             }
@@ -204,6 +203,7 @@ async fn read_setup(transport: &Transport, reader: &mut Reader) -> Result<(Setup
     let settings = &transport.shared.settings.connection;
     let message = timeout(settings.receive_timeout, reader.message()).await.map_err(|_| incomplete(settings))??;
     let Payload { metadata, body } = Payload::read(message, settings.max_setup_bytes)
+        .inspect_err(|error| error.note_limit(&transport.member))
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     if metadata.type_name != "ConnectionSetupRequest" {
         return Err(Status::invalid_argument("the first message of the stream must be a ConnectionSetupRequest"));

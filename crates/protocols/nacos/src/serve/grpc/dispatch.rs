@@ -18,7 +18,7 @@ use super::reader::Reader;
 use super::transit::{Loan, Pieces};
 use super::{Call, Session, Stage, config, locks, naming, unknown};
 use crate::auth::{Credentials, authenticate};
-use crate::error::{Error, LIMITS};
+use crate::error::{CLIENT_MEMORY, Error};
 use crate::serve::transport::Transport;
 use crate::serve::{Caller, ports};
 use crate::wire::connection::ServerCheck;
@@ -86,8 +86,8 @@ pub(in crate::serve) async fn answer_message(transport: Arc<Transport>, message:
 pub(in crate::serve) async fn answer_body(transport: Arc<Transport>, body: Body) -> Response<Body> {
     let answered = async {
         let limit = ("nacos.max_request_bytes", transport.shared.settings.listener.max_request_bytes);
-        let note = |status: &Status| transport.member.note_limit_in(status.message(), &[limit.0]);
-        let (message, reserved) = Reader::new(body, limit).charged_message(&transport).await.inspect_err(note)?;
+        let (message, reserved) =
+            Reader::new(body, limit, transport.member.clone()).charged_message(&transport).await?;
         answer(&transport, message, reserved).await
     };
     match answered.await {
@@ -123,7 +123,10 @@ async fn answer(
         }
         Err(error) => Err(error),
     };
-    let Answer { payload, list } = answered.unwrap_or_else(|error| wire::error_response(&error).into());
+    let Answer { payload, list } = answered.unwrap_or_else(|error| {
+        error.note_limit(&transport.member);
+        wire::error_response(&error).into()
+    });
     if let Some(loan) = list {
         let around =
             payload.around_hosts(loan.bytes).ok_or_else(|| Status::resource_exhausted("the answer is too large"))?;
@@ -131,7 +134,6 @@ async fn answer(
     }
     if payload.is_refusal() {
         transport.member.count_refusal();
-        transport.member.note_limit_in(&String::from_utf8_lossy(&payload.body.value), LIMITS);
     }
     let message = unary::encode(&payload)?;
     if message.len() <= SMALL_BYTES {
@@ -246,7 +248,8 @@ fn charge_values(transport: &Transport, json: &[u8]) -> Result<Option<Reserved>,
     if values > limit {
         return Err(Error::TooLarge(format!(
             "request too large: it has {values} JSON values, and limits.client_memory_bytes allows {limit}"
-        )));
+        ))
+        .by_limit(CLIENT_MEMORY));
     }
     Ok(Some(transport.account.charge(values * VALUE_BYTES)))
 }

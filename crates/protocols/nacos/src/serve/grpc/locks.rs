@@ -61,7 +61,10 @@ struct LockResponse {
 pub(crate) async fn answer(call: &Call<'_>) -> Result<Payload, Error> {
     Ok(match operate(call, call.parse()?).await {
         Ok(fencing_token) => wire::success(RESPONSE, &LockResponse { result: fencing_token.is_some(), fencing_token }),
-        Err(error) => wire::refusal(RESPONSE, &error, &LockResponse::default()),
+        Err(error) => {
+            error.note_limit(&call.caller.member);
+            wire::refusal(RESPONSE, &error, &LockResponse::default())
+        }
     })
 }
 

@@ -150,16 +150,16 @@ async fn fuzzy_watch(call: &Call<'_>) -> Result<Payload, Error> {
         }
         other => return Err(unknown_type(other, &["WATCH", "CANCEL_WATCH"])),
     };
-    let (code, message) = match watched {
+    let (code, problem, key, limit) = match watched {
         Watched::All => return Ok(wire::success(FUZZY_WATCH_RESPONSE, &NoFields {})),
-        Watched::TooManyPatterns { limit } => (
-            TOO_MANY_PATTERNS,
-            format!("too many fuzzy watches on this connection: the limit is nacos.service_patterns = {limit}"),
-        ),
-        Watched::TooManyMatches { limit } => (
-            TOO_MANY_MATCHES,
-            format!("the pattern matches too many services: the limit is nacos.service_pattern_matches = {limit}"),
-        ),
+        Watched::TooManyPatterns { limit } => {
+            (TOO_MANY_PATTERNS, "too many fuzzy watches on this connection", "nacos.service_patterns", limit)
+        }
+        Watched::TooManyMatches { limit } => {
+            (TOO_MANY_MATCHES, "the pattern matches too many services", "nacos.service_pattern_matches", limit)
+        }
     };
+    call.caller.member.note_limit(key);
+    let message = format!("{problem}: the limit is {key} = {limit}");
     Ok(wire::refusal_with(FUZZY_WATCH_RESPONSE, 500, code, &message, &NoFields {}))
 }

@@ -22,11 +22,12 @@ pub(super) struct Reader {
     buffer: BytesMut,
     /// The key that limits the size of a message, and its value.
     limit: (&'static str, usize),
+    member: node::Handle,
 }
 
 impl Reader {
-    pub(super) fn new(body: Body, limit: (&'static str, usize)) -> Reader {
-        Reader { body, buffer: BytesMut::new(), limit }
+    pub(super) fn new(body: Body, limit: (&'static str, usize), member: node::Handle) -> Reader {
+        Reader { body, buffer: BytesMut::new(), limit, member }
     }
 
     pub(super) fn set_limit(&mut self, limit: (&'static str, usize)) {
@@ -54,6 +55,7 @@ impl Reader {
         let bytes = prefix.get_u32() as usize;
         let (key, limit) = self.limit;
         if bytes > limit {
+            self.member.note_limit(key);
             return Err(Status::resource_exhausted(format!("message too large: {bytes} bytes exceed {key} = {limit}")));
         }
         Ok(bytes)

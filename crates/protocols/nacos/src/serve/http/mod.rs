@@ -33,7 +33,7 @@ use self::parameters::Parameters;
 use self::response::{Refusal, Reply, Response};
 use super::{Caller, Shared};
 use crate::auth::{Credentials, authenticate};
-use crate::error::{Error, LIMITS};
+use crate::error::Error;
 
 /// The header, and the label of a caller, that selects a tagged configuration.
 const TAG_LABEL: &str = "Vipserver-Tag";
@@ -188,7 +188,9 @@ pub(crate) async fn serve(
     let mut call = Call { shared, caller, method, path, version, headers, parameters, body: Bytes::new(), account };
     let reply = read_and_route(&mut call, uri.query().unwrap_or_default(), body).await;
     let response = reply.unwrap_or_else(|refusal| {
-        call.caller.member.note_limit_in(&refusal.message, LIMITS);
+        if let Some(key) = refusal.limit {
+            call.caller.member.note_limit(key);
+        }
         // In Nacos a filter refuses these requests, so Spring writes the answer. Tools read its `message`.
         if version == Version::V1 && refusal.status == StatusCode::FORBIDDEN && !call.path.ends_with("/login") {
             return response::spring_error(refusal.status, uri.path(), &refusal.message);

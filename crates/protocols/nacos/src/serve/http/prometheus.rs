@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::Call;
 use super::response::{self, JSON_UTF8, Reply};
 use crate::auth::{self, Action, ReadRights, Resource};
-use crate::error::Error;
+use crate::error::{CLIENT_MEMORY, Error};
 use crate::serve::Caller;
 
 #[derive(Serialize)]
@@ -75,7 +75,8 @@ fn targets(caller: &Caller, namespace: Option<&str>, name: Option<&str>) -> Resu
             if list.len() > limit {
                 return Err(Error::TooLarge(format!(
                     "the list has more than {limit} bytes: ask for one namespace, or raise limits.client_memory_bytes"
-                )));
+                ))
+                .by_limit(CLIENT_MEMORY));
             }
         }
     }

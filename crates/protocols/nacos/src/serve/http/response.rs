@@ -73,11 +73,13 @@ pub(crate) struct Refusal {
     pub(crate) message: String,
     /// The message of the APIs v2 and v3, if it differs.
     pub(super) detail: Option<String>,
+    /// The configuration key, if a limit causes the refusal.
+    pub(super) limit: Option<&'static str>,
 }
 
 impl Refusal {
     pub(crate) fn new(status: StatusCode, code: i32, message: impl Into<String>) -> Refusal {
-        Refusal { status, code, message: message.into(), detail: None }
+        Refusal { status, code, message: message.into(), detail: None, limit: None }
     }
 
     /// A parameter has a value that is not allowed.
@@ -101,7 +103,8 @@ impl From<Error> for Refusal {
         if let Error::Missing(name) = &error {
             return Refusal::missing(name);
         }
-        Refusal::new(error.http_status(), i32::try_from(error.code()).unwrap_or(SERVER_ERROR), error.to_string())
+        let code = i32::try_from(error.code()).unwrap_or(SERVER_ERROR);
+        Refusal { limit: error.limit(), ..Refusal::new(error.http_status(), code, error.to_string()) }
     }
 }
 

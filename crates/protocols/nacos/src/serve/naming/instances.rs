@@ -157,10 +157,9 @@ pub(crate) async fn update_metadata(
     let change_limit = caller.member.limits().change_bytes;
     let bytes = addresses.len() * metadata.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
     if bytes > change_limit {
-        caller.member.note_limit("limits.change_bytes");
         return Err(Error::TooLarge(format!(
             "the metadata of all instances have {bytes} bytes, the limit is limits.change_bytes = {change_limit}: name fewer instances"
-        )));
+        )).by_limit("limits.change_bytes"));
     }
     // Without this check, repeated additions would grow an instance without a limit.
     for listed in addresses.iter().filter_map(|address| registry::instance(&view, service, address)) {

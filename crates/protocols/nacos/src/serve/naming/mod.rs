@@ -129,8 +129,9 @@ async fn submit(
 /// The first five messages are those of Nacos, because scripts compare them.
 fn refused(service: &ServiceName, refusal: Refusal) -> Error {
     let name = grouped_name(service);
-    let over = |what: &str, key: &str, limit: u64| {
-        Error::OverLimit(format!("cannot register in {name}: too many {what}: the limit is nacos.{key} = {limit}"))
+    let over = |what: &str, key: &'static str, limit: u64| {
+        Error::OverLimit(format!("cannot register in {name}: too many {what}: the limit is {key} = {limit}"))
+            .by_limit(key)
     };
     match refusal {
         Refusal::WrongKind { persistent } => {
@@ -147,10 +148,12 @@ fn refused(service: &ServiceName, refusal: Refusal) -> Error {
             "Service {name} is not empty, can't be delete. Please unregister instance first"
         )),
         Refusal::NoInstance => Error::NoInstance("no matched ip found!".to_owned()),
-        Refusal::TooManyServices { limit } => over("services", "services", limit),
-        Refusal::TooManyServiceInstances { limit } => over("instances of the service", "instances_per_service", limit),
+        Refusal::TooManyServices { limit } => over("services", "nacos.services", limit),
+        Refusal::TooManyServiceInstances { limit } => {
+            over("instances of the service", "nacos.instances_per_service", limit)
+        }
         Refusal::TooManySessionInstances { limit } => {
-            over("instances of the connection", "instances_per_connection", limit)
+            over("instances of the connection", "nacos.instances_per_connection", limit)
         }
         Refusal::Invalid(message) => Error::Invalid(message),
         Refusal::Unavailable(message) => Error::Unavailable(message),

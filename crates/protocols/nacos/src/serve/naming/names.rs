@@ -149,7 +149,8 @@ pub(crate) fn check_metadata(metadata: &Metadata, limit: usize) -> Result<(), Er
 /// Checks free text of a service or a cluster against `nacos.metadata_bytes`.
 pub(crate) fn check_size(field: &str, bytes: usize, limit: usize) -> Result<(), Error> {
     if bytes > limit {
-        return Err(Error::Invalid(format!("{field} has {bytes} bytes: the limit is nacos.metadata_bytes = {limit}")));
+        return Err(Error::Invalid(format!("{field} has {bytes} bytes: the limit is nacos.metadata_bytes = {limit}"))
+            .by_limit("nacos.metadata_bytes"));
     }
     Ok(())
 }

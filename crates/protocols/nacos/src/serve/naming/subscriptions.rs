@@ -102,13 +102,14 @@ impl Index {
         let Some(own) = self.connections.get(&connection) else { return Ok(()) };
         let filters = own.range((service.clone(), String::new())..).take_while(|(other, _)| other == service);
         let (key, limit) = if own.len() >= limits.subscriptions {
-            ("subscriptions_per_connection", limits.subscriptions)
+            ("nacos.subscriptions_per_connection", limits.subscriptions)
         } else if filters.count() >= limits.cluster_filters {
-            ("cluster_filters", limits.cluster_filters)
+            ("nacos.cluster_filters", limits.cluster_filters)
         } else {
             return Ok(());
         };
-        Err(Error::OverLimit(format!("too many subscriptions on this connection: the limit is nacos.{key} = {limit}")))
+        Err(Error::OverLimit(format!("too many subscriptions on this connection: the limit is {key} = {limit}"))
+            .by_limit(key))
     }
 }
 

@@ -7,6 +7,7 @@ use zip::result::ZipResult;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
+use crate::error::Cause;
 use crate::serve::http::response::excerpt;
 
 /// The layout of a header with the name of an entry.
@@ -53,7 +54,7 @@ pub(super) struct Entry {
 }
 
 /// Unpacks all files. The error names the entry that is damaged or exceeds a limit.
-pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> {
+pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
     let mut archive = ZipArchive::new(Cursor::new(packed)).map_err(|error| match last_entry_name(packed) {
         Some(name) => format!("the zip file is damaged at or after entry {:?}: {error}", excerpt(&name)),
         None => format!("the file is not a zip file: {error}"),
@@ -70,7 +71,8 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         }
         has_manifest |= super::manifest::is_manifest(&name);
         if entries.len() == limits.entries + usize::from(has_manifest) {
-            return Err(refuse(format!("exceeds nacos.max_zip_entries = {}: split the file", limits.entries)));
+            let text = refuse(format!("exceeds nacos.max_zip_entries = {}: split the file", limits.entries));
+            return Err(Cause::limit("nacos.max_zip_entries", text));
         }
         let file = archive.by_index(index).map_err(|error| refuse(format!("is unreadable: {error}")))?;
         // The declared size may be false, so the bytes are counted. The checksum is verified at the end of the entry.
@@ -78,7 +80,8 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, String> 
         let unpacked = file.take((room as u64).saturating_add(1)).read_to_end(&mut content);
         unpacked.map_err(|error| refuse(format!("is damaged: {error}")))?;
         room = room.checked_sub(content.len()).ok_or_else(|| {
-            refuse(format!("exceeds nacos.max_zip_bytes = {} when unpacked: split the file", limits.bytes))
+            let text = refuse(format!("exceeds nacos.max_zip_bytes = {} when unpacked: split the file", limits.bytes));
+            Cause::limit("nacos.max_zip_bytes", text)
         })?;
         entries.push(Entry { name, content });
     }
@@ -155,9 +158,9 @@ mod tests {
     fn a_zip_past_a_limit_is_refused_with_the_name_of_the_entry() {
         let packed = write(&entries()).unwrap();
         assert_eq!(read(&packed, LIMITS).unwrap(), entries());
-        let error = read(&packed, Limits { bytes: 1999, ..LIMITS }).unwrap_err();
+        let error = read(&packed, Limits { bytes: 1999, ..LIMITS }).unwrap_err().text;
         assert!(error.contains("\"G/second\" exceeds nacos.max_zip_bytes = 1999"), "{error}");
-        let error = read(&packed, Limits { entries: 1, ..LIMITS }).unwrap_err();
+        let error = read(&packed, Limits { entries: 1, ..LIMITS }).unwrap_err().text;
         assert!(error.contains("\"G/second\" exceeds nacos.max_zip_entries = 1"), "{error}");
     }
 
@@ -165,9 +168,9 @@ mod tests {
     fn a_damaged_zip_is_refused_with_the_name_of_the_entry() {
         let mut packed = write(&entries()).unwrap();
         let content = memchr::memmem::find(&packed, b"G/second").unwrap() + "G/second".len();
-        assert!(read(&packed[..content + 2], LIMITS).unwrap_err().contains("\"G/second\""));
+        assert!(read(&packed[..content + 2], LIMITS).unwrap_err().text.contains("\"G/second\""));
         packed[content + 2] ^= 0x55;
-        assert!(read(&packed, LIMITS).unwrap_err().contains("\"G/second\""));
+        assert!(read(&packed, LIMITS).unwrap_err().text.contains("\"G/second\""));
     }
 
     #[test]
@@ -202,6 +205,6 @@ mod tests {
         while let Some(place) = memchr::memmem::find(&repeated, b"other") {
             repeated[place..place + 5].copy_from_slice(b"first");
         }
-        assert!(read(&repeated, LIMITS).unwrap_err().contains("\"G/first\" is repeated"));
+        assert!(read(&repeated, LIMITS).unwrap_err().text.contains("\"G/first\" is repeated"));
     }
 }

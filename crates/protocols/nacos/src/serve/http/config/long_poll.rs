@@ -64,7 +64,7 @@ fn parse(list: &str, limit: usize) -> Result<Vec<Listen>, Refusal> {
             let message = format!(
                 "the long poll names more than nacos.max_listeners_per_connection = {limit} configurations: split it"
             );
-            return Err(Error::OverLimit(message).into());
+            return Err(Error::OverLimit(message).by_limit("nacos.max_listeners_per_connection").into());
         }
         let fields: Vec<_> = line.split(FIELD_END).take(5).collect();
         listens.push(match fields[..] {

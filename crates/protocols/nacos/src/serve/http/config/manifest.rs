@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
 use super::archive::Entry;
+use crate::error::Cause;
 use crate::serve::http::response::excerpt;
 
 const METADATA: &str = ".metadata.yml";
@@ -111,7 +112,7 @@ fn quote(text: &str) -> String {
 }
 
 /// The configurations in `entries`. The metadata may list `limit` of them. The error names the entry.
-pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents, String> {
+pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents, Cause> {
     let root = root(&entries)?;
     let mut files = BTreeMap::new();
     let mut contents = Contents::default();
@@ -125,7 +126,9 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
     let metadata = take(METADATA)?;
     let old_metadata = take(OLD_METADATA)?;
     let listed = match metadata {
-        Some(metadata) => parse_metadata(&metadata, limit).map_err(|problem| invalid(METADATA, &problem))?,
+        Some(metadata) => {
+            parse_metadata(&metadata, limit).map_err(|cause| Cause { text: invalid(METADATA, &cause.text), ..cause })?
+        }
         None => list_by_names(files.keys(), &old_metadata.unwrap_or_default())?,
     };
     for item in listed {
@@ -202,7 +205,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
 }
 
 /// Parses a mapping that holds a list of flat mappings. Deeper nesting and aliases are refused.
-fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, String> {
+fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, Cause> {
     let mut parser = Parser::new_from_str(text.trim_start_matches('\u{feff}'));
     let mut items = Vec::<Item>::new();
     let mut depth = 0;
@@ -212,7 +215,10 @@ fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, String> {
         match (event, depth) {
             (Event::MappingStart(..), 0) | (Event::SequenceStart(..), 1) => depth += 1,
             (Event::MappingStart(..), 2) if items.len() == limit => {
-                return Err(format!("its list exceeds nacos.max_zip_entries = {limit}"));
+                return Err(Cause::limit(
+                    "nacos.max_zip_entries",
+                    format!("its list exceeds nacos.max_zip_entries = {limit}"),
+                ));
             }
             (Event::MappingStart(..), 2) => {
                 depth += 1;
@@ -225,14 +231,16 @@ fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, String> {
                 _ => key = Some(value.to_string()),
             },
             (Event::MappingStart(..) | Event::SequenceStart(..) | Event::Alias(_), _) | (Event::Scalar(..), 0 | 2) => {
-                return Err(format!("line {}: expected `metadata:` with a list of plain mappings", span.start.line()));
+                return Err(
+                    format!("line {}: expected `metadata:` with a list of plain mappings", span.start.line()).into()
+                );
             }
             (Event::StreamEnd, _) => break,
             _ => {}
         }
     }
     match items.iter().position(|item| item.group.is_empty() || item.data_id.is_empty()) {
-        Some(index) => Err(format!("item {} has no group or no dataId", index + 1)),
+        Some(index) => Err(format!("item {} has no group or no dataId", index + 1).into()),
         None => Ok(items),
     }
 }
@@ -315,7 +323,7 @@ mod tests {
             assert_eq!((contents.items, contents.unrecognized.len()), (vec![item()], 1), "{folder}");
         }
         let two = entries([("a/.metadata.yml", ""), ("b/.meta.yml", "")]);
-        assert!(from_entries(two, 2).unwrap_err().contains("\"a/\" and \"b/\""));
+        assert!(from_entries(two, 2).unwrap_err().text.contains("\"a/\" and \"b/\""));
         let named_so = Item { data_id: METADATA.to_owned(), ..item() };
         assert_eq!(from_entries(to_entries(vec![named_so.clone()], false), 1).unwrap().items, [named_so]);
     }
@@ -323,14 +331,16 @@ mod tests {
     #[test]
     fn an_oversized_line_of_the_old_format_is_refused() {
         let line = format!("G.a.app={}", "x".repeat(OLD_LINE_BYTES));
-        assert!(from_entries(entries([("G/a", "1"), (OLD_METADATA, &line)]), 2).unwrap_err().contains(OLD_METADATA));
+        assert!(
+            from_entries(entries([("G/a", "1"), (OLD_METADATA, &line)]), 2).unwrap_err().text.contains(OLD_METADATA)
+        );
     }
 
     #[test]
     fn metadata_with_aliases_nesting_or_too_many_items_is_refused() {
         let two = "metadata: [{group: G, dataId: a}, {group: G, dataId: b}]";
         for metadata in ["a: &a x\nmetadata: [*a]", "metadata: [[[[[[]]]]]]", "metadata: [{group: G}]", "{", two] {
-            let error = from_entries(entries([(METADATA, metadata)]), 1).unwrap_err();
+            let error = from_entries(entries([(METADATA, metadata)]), 1).unwrap_err().text;
             assert!(error.starts_with("zip entry \".metadata.yml\" is invalid"), "{metadata}: {error}");
         }
     }

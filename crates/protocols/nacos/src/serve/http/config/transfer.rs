@@ -10,7 +10,7 @@ use super::archive::{self, Limits};
 use super::manifest::{self, Contents, Item};
 use super::{ids, inspect, namespace, set_header, source_user, without_names};
 use crate::auth::{self, Action, Resource};
-use crate::error::{Error, LIMITS};
+use crate::error::{Cause, Error};
 use crate::serve::config::{self, Config, ConfigKey, Details, Policy, Publication};
 use crate::serve::http::response::{self, Refusal, Reply, Response, excerpt, timestamp};
 use crate::serve::http::{Call, Version};
@@ -123,9 +123,11 @@ pub(super) async fn import(call: &Call) -> Reply {
     let (contents, _charge) = unpacked.await?;
     let (publications, unrecognized) = match contents {
         Ok(contents) => contents,
-        Err((code, problem)) => {
-            call.caller.member.note_limit_in(&problem, LIMITS);
-            return Ok(failure(code, &problem));
+        Err((code, Cause { text, limit })) => {
+            if let Some(key) = limit {
+                call.caller.member.note_limit(key);
+            }
+            return Ok(failure(code, &text));
         }
     };
     let imported = config::import(&call.shared, &call.caller, publications, policy).await?;
@@ -143,19 +145,24 @@ pub(crate) fn unpack(
     packed: &[u8],
     namespace: &str,
     source_user: &str,
-) -> Result<(Vec<Publication>, Vec<String>), (i32, String)> {
+) -> Result<(Vec<Publication>, Vec<String>), (i32, Cause)> {
     let limits = Limits { entries: settings.http.max_zip_entries, bytes: settings.http.max_zip_bytes };
     let contents = archive::read(packed, limits).and_then(|entries| manifest::from_entries(entries, limits.entries));
     let Contents { items, unrecognized } = contents.map_err(|problem| (PARSING_FAILED, problem))?;
     if items.is_empty() {
-        return Err((DATA_EMPTY, "the zip file has no configuration: name its entries GROUP/DATA_ID".to_owned()));
+        return Err((
+            DATA_EMPTY,
+            "the zip file has no configuration: name its entries GROUP/DATA_ID".to_owned().into(),
+        ));
     }
     let mut publications = Vec::with_capacity(items.len());
     for item in items {
         let name = item.name();
         let publication = publication(source_user, namespace, item);
-        config::check_publication(&settings.config, &publication)
-            .map_err(|error| (PARSING_FAILED, format!("zip entry {:?} is invalid: {error}", excerpt(&name))))?;
+        config::check_publication(&settings.config, &publication).map_err(|error| {
+            let text = format!("zip entry {:?} is invalid: {error}", excerpt(&name));
+            (PARSING_FAILED, Cause { text, limit: error.limit() })
+        })?;
         publications.push(publication);
     }
     Ok((publications, unrecognized))
@@ -181,6 +188,7 @@ pub(super) async fn clone(call: &Call) -> Reply {
         Refusal::invalid(format!("the body is not a JSON list of configurations: {}", excerpt(&error.to_string())))
     })?;
     if selections.len() > limit {
+        call.caller.member.note_limit("nacos.max_zip_entries");
         let count = selections.len();
         return Err(Refusal::invalid(format!(
             "{count} configurations exceed nacos.max_zip_entries = {limit}: clone fewer"

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::services::{self, Detail};
 use super::{clusters, input, scan};
-use crate::error::Error;
+use crate::error::{CLIENT_MEMORY, Error};
 use crate::serve::http::response::{self, Reply};
 use crate::serve::http::{Call, Version};
 use crate::serve::naming;
@@ -53,7 +53,7 @@ pub(super) async fn services(call: &Call) -> Reply {
                 let message = format!(
                     "the page has more than {limit} bytes: lower pageSize, or raise limits.client_memory_bytes"
                 );
-                return Err(Error::TooLarge(message).into());
+                return Err(Error::TooLarge(message).by_limit(CLIENT_MEMORY).into());
             }
             items.push(item);
         }

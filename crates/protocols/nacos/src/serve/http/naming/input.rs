@@ -59,7 +59,8 @@ pub(super) fn check_sizes(call: &Call) -> Result<(), Error> {
             let bytes = value.len();
             return Err(Error::TooLarge(format!(
                 "parameter {name:?} has {bytes} bytes, and the limit is {limit}: shorten it, or raise {key}"
-            )));
+            ))
+            .by_limit(key));
         }
     }
     Ok(())
