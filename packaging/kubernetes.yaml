@@ -1,6 +1,6 @@
 ---
 # Source: conclave/templates/network-policy.yaml
-# An ensemble of three members on Kubernetes, for any namespace. Put your own registry into each `image`.
+# A cluster of three members on Kubernetes, for any namespace. Put your own registry into each `image`.
 # Read docs/kubernetes.md before you apply this file over a cluster without TLS. The file is generated:
 # helm template conclave packaging/helm/conclave --values packaging/helm/manifest-values.yaml > packaging/kubernetes.yaml
 apiVersion: networking.k8s.io/v1

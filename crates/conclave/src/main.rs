@@ -316,7 +316,7 @@ fn check(path: &std::path::Path, member: Option<&str>, json: bool) -> anyhow::Re
         );
     }
     terminal::print_line(&format!(
-        "{}: OK (member {} of ensemble {}, {} members)",
+        "{}: OK (member {} of cluster {}, {} members)",
         path.display(),
         configuration.member,
         configuration.ensemble,

@@ -22,7 +22,7 @@ forceUpgrade: false
 ipv6: false
 # Stops all pods and keeps their claims. The CronJobs for a restore exist only in this state.
 stopped: false
-# Name of the ensemble (cluster). Default: the name of the StatefulSet. Members with data refuse another name.
+# Name of the cluster. Default: the name of the StatefulSet. Members with data refuse another name.
 ensemble: ""
 # Only these ports open: etcd, zookeeper, kafka, rocketmq, nacos, eureka, sentinel, redis.
 protocols: [etcd]

@@ -116,5 +116,5 @@ pub(crate) fn warnings(configuration: &Configuration) -> Vec<String> {
 /// The ports as a table for people.
 pub(crate) fn table(ports: &[PortAccess], style: Style) -> String {
     let row = |port: &PortAccess| [port.port.clone(), port.address.clone(), port.stranger_can.clone()];
-    text_table(["PORT", "ADDRESS", "A STRANGER CAN"], ports.iter().map(row), style)
+    text_table(["PORT", "ADDRESS", "WITHOUT A LOGIN, A CLIENT CAN"], ports.iter().map(row), style)
 }

@@ -98,7 +98,7 @@ fn program() -> impl Iterator<Item = &'static SettingKey<Configuration>> {
 }
 
 const GENERAL: &[SettingKey<Configuration>] = settings::keys! {
-    /// Name of the cluster (ensemble), the same on all members. Members of different clusters refuse each other.
+    /// Name of the cluster, the same on all members. Members of different clusters refuse each other.
     "ensemble": ensemble => Text, Common;
     /// Name of this member, as under `[[members]]`.
     "member": member => Text, Own;

@@ -265,7 +265,7 @@ fn data_loss_warnings(history: &History, survivors: &[Survivor]) -> Vec<String> 
 
 fn ask(ensemble: &str) -> anyhow::Result<()> {
     let input = std::io::stdin();
-    terminal::print(&format!("Type the ensemble name ({ensemble}) to continue: "));
+    terminal::print(&format!("Type the cluster name ({ensemble}) to continue: "));
     let mut answer = String::new();
     input.lock().read_line(&mut answer).context("cannot read the answer")?;
     if answer.trim() != ensemble {

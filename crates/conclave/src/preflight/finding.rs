@@ -20,9 +20,9 @@ pub(super) enum Check {
     Names,
     /// A folder or file cannot be used, or the data folder belongs to another member
     Folder,
-    /// This member is not in the ensemble
+    /// This member is not in the cluster
     Ensemble,
-    /// This version is too old for the ensemble
+    /// This version is too old for the cluster
     Level,
     /// A certificate is not valid, or ends soon
     Certificates,

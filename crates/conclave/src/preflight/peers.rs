@@ -108,7 +108,7 @@ fn judge_silence(name: &str, admin: &str, problem: &anyhow::Error) -> Finding {
 
 fn judge_stranger(name: &str, admin: &str, report: &Report) -> Finding {
     let message = format!(
-        "{admin} (members.admin of {name}) belongs to member {} of ensemble {}: correct the address or the name",
+        "{admin} (members.admin of {name}) belongs to member {} of cluster {}: correct the address or the name",
         report.name, report.ensemble
     );
     Finding::error(Check::Ensemble, message)
@@ -153,14 +153,14 @@ fn judge_membership(configuration: &Configuration, members: &MembersReport, has_
         // It waits until it is added.
         (false, true) => return None,
     };
-    let message = format!("{} (ID {}) is not a member of ensemble {}: {remedy}", own.name, own.id, members.ensemble);
+    let message = format!("{} (ID {}) is not a member of cluster {}: {remedy}", own.name, own.id, members.ensemble);
     Some(Finding::error(Check::Ensemble, message))
 }
 
 fn judge_level(own: u16, ensemble: u16) -> Option<Finding> {
     (own < ensemble).then(|| {
         let message =
-            format!("this version supports peer protocol {own}, the ensemble uses {ensemble}: install a newer version");
+            format!("this version supports peer protocol {own}, the cluster uses {ensemble}: install a newer version");
         Finding::error(Check::Level, message)
     })
 }
@@ -237,15 +237,15 @@ mod tests {
             told(judge_membership(&configuration, &serde_json::from_str(&members).unwrap(), has_data))
         };
         assert_eq!([judged(false, false, 1), judged(true, true, 1), judged(true, false, 2)], ["", "", ""]);
-        let added = "m1 (ID 1) is not a member of ensemble e: run `conclave member add`, and set join = true";
+        let added = "m1 (ID 1) is not a member of cluster e: run `conclave member add`, and set join = true";
         assert_eq!(judged(false, false, 2), added);
-        assert!(judged(true, true, 2).starts_with("m1 (ID 1) is not a member of ensemble e: it was removed"));
+        assert!(judged(true, true, 2).starts_with("m1 (ID 1) is not a member of cluster e: it was removed"));
     }
 
     #[test]
     fn a_version_that_the_ensemble_refuses_is_told() {
         assert_eq!([told(judge_level(4, 4)), told(judge_level(4, 3))], ["", ""]);
-        let expected = "this version supports peer protocol 4, the ensemble uses 5: install a newer version";
+        let expected = "this version supports peer protocol 4, the cluster uses 5: install a newer version";
         assert_eq!(told(judge_level(4, 5)), expected);
     }
 }

@@ -156,7 +156,7 @@ async fn candidates(sources: Vec<Source>) -> anyhow::Result<Vec<Candidate>> {
     let mut named = candidates.iter().filter(|candidate| candidate.source.is_named).filter_map(ensemble_of);
     if let Some(meant) = named.next() {
         if let Some(other) = named.find(|other| *other != meant) {
-            bail!("--admin names members of the ensembles {meant} and {other}: save each by itself");
+            bail!("--admin names members of the clusters {meant} and {other}: save each by itself");
         }
         candidates.retain(|candidate| ensemble_of(candidate).is_none_or(|ensemble| ensemble == meant));
     }

@@ -52,13 +52,13 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let nobody = diaries.iter().all(|diary| diary.origin == why::Origin::Nothing);
     if nobody {
         let problems = diaries.iter().filter_map(|diary| diary.problem.as_deref()).collect::<Vec<_>>();
-        anyhow::bail!("cannot read any diary:\n{}", problems.join("\n"));
+        anyhow::bail!("cannot read any election log:\n{}", problems.join("\n"));
     }
     let entries = why::merge(diaries.iter().map(|diary| diary.entries.clone()));
     let mut answer = why::answer(&diaries, &entries, time_format::now());
     let reachable = members.into_iter().zip(&diaries).filter(|(_, diary)| diary.report.is_some());
     let reachable: Vec<_> = reachable.map(|(member, _)| member).collect();
-    // The diaries need no certificate, so an unreadable one costs only these lines.
+    // The election logs need no certificate, so an unreadable one costs only these lines.
     let credentials = arguments.cluster.optional_credentials()?;
     answer.extend(subject::last_decisions(&reachable, credentials.as_ref()).await);
     if arguments.json {

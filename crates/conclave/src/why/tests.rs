@@ -162,7 +162,7 @@ Why did the leader change last?
   m2 leads since 12:01:00.003 (term 2, for 3 min 12 s). It took over from m1. Cause: the connection to m1 broke 3 ms before.
   Elected in 11 ms. Votes: m2, m3; no answer: m1.
   At that moment: disk sync 0.8 ms, recent maximum 12.1 ms; m1 not connected, heard 41 ms ago; round trip to m3 0.3 ms.
-  m1 is not reachable; its diary on disk ends at 12:00:00.400.
+  m1 is not reachable; its election log on disk ends at 12:00:00.400.
 
 Events (all; times in UTC)
 2026-03-01
@@ -223,7 +223,7 @@ fn what_ended_the_time_of_the_leader_before_is_told_in_its_own_words() {
         let mut diaries = after_a_kill();
         diaries[0].entries.push(entry(65_000, "m1", 1, kind, text));
         diaries[0].entries.push(entry(65_001, "m1", 2, Kind::StepDown, "lost leadership: later"));
-        let told = told.map_or_else(|| format!("Diary of m1 at 12:01:05.000: {text}."), str::to_owned);
+        let told = told.map_or_else(|| format!("Election log of m1 at 12:01:05.000: {text}."), str::to_owned);
         assert!(answered(&diaries, 70_000).contains(&told), "{told}\n{:#?}", answered(&diaries, 70_000));
     }
 }
@@ -271,10 +271,10 @@ fn without_a_leader_it_is_told_who_cannot_be_elected_and_who_is_silent() {
         answered(&diaries, 70_000),
         [
             "No leader. The last one was m2, elected at 12:01:00.003 (term 2).",
-            "Diary of m2 at 12:01:03.000: lost leadership, term 2: lost the quorum: contact to 1 of 3 voters.",
+            "Election log of m2 at 12:01:03.000: lost leadership, term 2: lost the quorum: contact to 1 of 3 voters.",
             "m3 is not elected: at 12:01:04.000 it timed out in the pre-vote for term 3; votes: m3; no answer: m1 and m2.",
-            "m2 is not reachable; its diary on disk ends at 12:01:03.000.",
-            "m1 is not reachable; its diary is not available.",
+            "m2 is not reachable; its election log on disk ends at 12:01:03.000.",
+            "m1 is not reachable; its election log is not available.",
         ]
     );
 }
@@ -282,9 +282,9 @@ fn without_a_leader_it_is_told_who_cannot_be_elected_and_who_is_silent() {
 #[test]
 fn a_leader_of_whom_no_diary_tells_is_named_all_the_same() {
     let diaries = [answering("m3", 7, Some("m9"), vec![leader(0, "m3", 5, "leads term 5: x", Facts::default())])];
-    let told = "m9 leads in term 7. The diaries do not contain its election.";
+    let told = "m9 leads in term 7. The election logs do not contain its election.";
     assert_eq!(answered(&diaries, 10)[0], told);
-    assert_eq!(answered(&[], 0), ["The diaries contain no election."]);
+    assert_eq!(answered(&[], 0), ["The election logs contain no election."]);
 }
 
 /// The diary of m1, which led term 1 and then followed m2.
@@ -306,7 +306,7 @@ fn a_follower_names_the_last_leader_whose_diary_is_missing() {
         );
         assert_eq!(
             answered(&[answering("m1", 2, Some("m2"), entries.clone())], 5000),
-            ["m2 leads in term 2. The diaries do not contain its election."]
+            ["m2 leads in term 2. The election logs do not contain its election."]
         );
         assert_eq!(
             answered(&[silent("m1", entries)], 5000)[0],
@@ -373,7 +373,7 @@ fn whoever_has_the_address_by_now_is_not_taken_for_the_member() {
     };
     assert_eq!(asked("m2", Some("e")), Ok(()));
     assert_eq!(asked("h:1", None), Ok(()), "only the address was known");
-    let another = Err("address mismatch: h:1 belongs to member m2 of ensemble e".to_owned());
+    let another = Err("address mismatch: h:1 belongs to member m2 of cluster e".to_owned());
     assert_eq!(asked("m1", Some("e")), another);
     assert_eq!(asked("m2", Some("another")), another);
 }

@@ -1,6 +1,6 @@
 //! Backup files: encodes the state of a running member, and reads and verifies such a file.
 //!
-//! The file has the format of a snapshot (`docs/formats.md`). Its log position and membership are only informative: a
+//! The file has the format of a snapshot (`contributing/encodings.md`). Its log position and membership are only informative: a
 //! restored ensemble has its own members, log and history. That ensemble starts at a far higher revision, with all
 //! earlier ones compacted. So a watcher with an old revision gets an error, and never continues in the wrong history.
 

@@ -135,7 +135,7 @@ pub fn force_new_ensemble(
     let lost = history.members.list.iter().map(|entry| entry.address.name.as_str());
     let lost: Vec<&str> = lost.filter(|name| *name != own).collect();
     let text = format!(
-        "was made an ensemble of its own, because the majority was lost: it goes on from entry {} of term {}, revision {}; \
+        "was made a cluster of its own, because the majority was lost: it goes on from entry {} of term {}, revision {}; \
          no longer members are {}",
         history.last.1,
         history.last.0,

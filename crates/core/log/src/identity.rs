@@ -64,7 +64,7 @@ impl Identity {
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {} (id {}) of ensemble {}", self.name, self.member, self.ensemble)
+        write!(f, "member {} (id {}) of cluster {}", self.name, self.member, self.ensemble)
     }
 }
 
@@ -115,7 +115,7 @@ pub enum IdentityError {
         found: u32,
     },
     /// The name given cannot be that of a member or an ensemble.
-    #[error("invalid name {name:?} of a member or ensemble: use 1 to {NAME_MAX} bytes without control characters")]
+    #[error("invalid name {name:?} of a member or cluster: use 1 to {NAME_MAX} bytes without control characters")]
     Name {
         /// The name.
         name: String,

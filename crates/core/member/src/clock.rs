@@ -46,7 +46,7 @@ pub(crate) mod clocks {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Instant<Clock>(u64, PhantomData<Clock>);
 
-impl<Clock> Instant<Clock> {
+impl<Clock: Copy> Instant<Clock> {
     pub(crate) const START: Self = Self::from_nanos(0);
     /// The deadline of something that is never due.
     pub(crate) const NEVER: Self = Self::from_nanos(u64::MAX);
@@ -74,7 +74,7 @@ impl<Clock> Instant<Clock> {
     }
 }
 
-impl<Clock> Add<Duration> for Instant<Clock> {
+impl<Clock: Copy> Add<Duration> for Instant<Clock> {
     type Output = Self;
 
     fn add(self, duration: Duration) -> Self {

@@ -219,7 +219,7 @@ pub enum DiaryCause {
     HigherPriority,
     /// The leader transfers to `peer`, because it is no longer a voter.
     NoLongerVoter,
-    /// The member was removed from the ensemble.
+    /// The member was removed from the cluster.
     Removed,
     /// The member lost a pre-vote or an election.
     NotElected,

@@ -132,10 +132,10 @@ impl FeatureLevel {
         let Release { oldest, newest, tables, .. } = release;
         if !(*oldest..=*newest).contains(&self.version) {
             let version = self.version;
-            return Err(format!("supports peer protocol {oldest} to {newest}, and the ensemble uses {version}"));
+            return Err(format!("supports peer protocol {oldest} to {newest}, and the cluster uses {version}"));
         }
         match self.tables.difference(tables).next() {
-            Some(table) => Err(format!("does not have table {table}, which the ensemble uses")),
+            Some(table) => Err(format!("does not have table {table}, which the cluster uses")),
             None => Ok(()),
         }
     }
@@ -183,10 +183,10 @@ mod tests {
             assert_eq!(FeatureLevel::default().check(release), Ok(()));
         }
         let refused = level(4, &[]).check(&first).expect_err("it is too old");
-        assert_eq!(refused, "supports peer protocol 3 to 3, and the ensemble uses 4");
+        assert_eq!(refused, "supports peer protocol 3 to 3, and the cluster uses 4");
         assert_eq!(level(4, &[0x80]).check(&next), Ok(()));
         let refused = level(4, &[0x80, 0x90]).check(&next).expect_err("it lacks a table");
-        assert_eq!(refused, "does not have table 0x90, which the ensemble uses");
+        assert_eq!(refused, "does not have table 0x90, which the cluster uses");
         assert!(level(5, &[]).check(&next).is_err());
     }
 }

@@ -90,7 +90,7 @@ impl Roster {
     pub fn check(membership: &Membership, release: &Release) -> Result<(), String> {
         match membership.notes.first() {
             Some(format) if *format > FORMAT => {
-                Err(format!("supports lists of members up to format {FORMAT}, and the ensemble uses format {format}"))
+                Err(format!("supports lists of members up to format {FORMAT}, and the cluster uses format {format}"))
             }
             _ => Roster::of(membership).level.check(release),
         }

@@ -35,7 +35,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>, Query(query): Query<
             (damaged, Json(select(found.entries, &query))).into_response()
         }
         Err(problem) => {
-            let message = format!("cannot read the diary: {problem}\n");
+            let message = format!("cannot read the election log: {problem}\n");
             (StatusCode::INTERNAL_SERVER_ERROR, message).into_response()
         }
     }

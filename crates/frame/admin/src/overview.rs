@@ -144,7 +144,7 @@ pub fn check_one_ensemble(answers: &[Answer]) -> anyhow::Result<()> {
     let names: BTreeSet<&str> = reports.map(|report| report.ensemble.as_str()).collect();
     anyhow::ensure!(
         names.len() <= 1,
-        "ensemble mismatch: the addresses belong to {names:?}. Name members of one ensemble"
+        "cluster mismatch: the addresses belong to {names:?}. Name members of one cluster"
     );
     Ok(())
 }

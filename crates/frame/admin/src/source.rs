@@ -53,7 +53,7 @@ pub fn of_report(report: &Report) -> Vec<Source> {
 pub fn check_identity(source: &Source, report: &Report) -> anyhow::Result<()> {
     let named = source.name != source.admin;
     if named && source.name != report.name || source.ensemble.as_ref().is_some_and(|known| *known != report.ensemble) {
-        bail!("address mismatch: {} belongs to member {} of ensemble {}", source.admin, report.name, report.ensemble);
+        bail!("address mismatch: {} belongs to member {} of cluster {}", source.admin, report.name, report.ensemble);
     }
     Ok(())
 }

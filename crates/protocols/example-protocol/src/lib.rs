@@ -12,7 +12,7 @@
 //! | `watch NAME` | `watching NAME`, and from then on `changed NAME TOTAL` at every change |
 //! | `info` | `connection ID on port NAME` |
 //!
-//! Any other answer begins with `error:`. `docs/protocols.md` has the job of each module.
+//! Any other answer begins with `error:`. `contributing/protocols.md` has the job of each module.
 
 mod browser;
 mod command;

@@ -1,6 +1,6 @@
 //! Locks and other coordination keys by Redis's protocol: strings, collections, expiry by leases, transactions and scripts.
 //!
-//! It is no cache: each write is a commit. `docs/reference/redis-locks.md` lists the commands, and `docs/protocols.md` has the job of each module.
+//! It is no cache: each write is a commit. `docs/reference/redis-locks.md` lists the commands, and `contributing/protocols.md` has the job of each module.
 
 mod browser;
 mod command;

@@ -1,4 +1,4 @@
-//! Broker sets whose messages are newer than the ensemble's knowledge of them: after a move from RocketMQ's own controllers, or after
+//! Broker sets whose messages are newer than the cluster's knowledge of them: after a move from RocketMQ's own controllers, or after
 //! the restore of a backup. Tells which replica may be the master, read from a state. Changes nothing.
 //!
 //! **Invariant.** Such a set gets no master, and no change of its replicas in sync, until all of this holds:

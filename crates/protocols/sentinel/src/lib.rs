@@ -1,6 +1,6 @@
 //! Redis Sentinel: the members monitor Redis and Valkey servers, replace a failed master, and tell clients its address.
 //!
-//! The servers keep the data. `docs/redis.md` describes the behaviour, and `docs/protocols.md` has the job of each module.
+//! The servers keep the data. `docs/redis.md` describes the behaviour, and `contributing/protocols.md` has the job of each module.
 
 mod browser;
 mod command;

@@ -1,4 +1,4 @@
-# Alerts of docs/monitoring.md for Prometheus. They expect one scrape job for each ensemble, with a name that begins with
+# Alerts of docs/monitoring.md for Prometheus. They expect one scrape job for each cluster, with a name that begins with
 # `conclave` and the targets that the page lists.
 #
 # An alert means that somebody must act. So each rule waits longer than a reboot, a rolling restart or a single refusal lasts.
@@ -145,7 +145,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} active Kafka controllers"
-          action: Check that the ensemble has a leader.
+          action: Check that the cluster has a leader.
       - alert: ConclaveKafkaUncleanElection
         expr: max by (job) (increase(kafka_controller_controllerstats_uncleanleaderelections_total{job=~"conclave.*"}[15m])) > 0
         labels: { severity: critical }

@@ -114,7 +114,7 @@ enum Before {
     DamagedSnapshot,
     /// It has forgotten whom it met.
     NoAcquaintances,
-    /// The newer file of its diary is full.
+    /// The newer file of its election log is full.
     FullDiary,
 }
 
@@ -374,7 +374,7 @@ fn records(member: &Member) -> Vec<Record> {
 /// How many spares a member keeps, the one in reserve for a full disk among them.
 const SPARES: u64 = 5;
 
-/// The header of a record; its body follows (`docs/formats.md`).
+/// The header of a record; its body follows (`contributing/encodings.md`).
 const HEADER_BYTES: u64 = 48;
 
 fn prepare(scenario: &mut Scenario, place: usize, before: Before) {

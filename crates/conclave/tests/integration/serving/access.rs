@@ -122,7 +122,7 @@ async fn a_stranger_on_the_etcd_port_changes_no_member_where_the_admin_address_r
         async |headers| HttpAnswer::of(&member.addresses[ADMIN], "GET", "/snapshot", headers, Vec::new()).await.status;
     assert!(backup(&[]).await == 200 && backup(&[("x-forwarded-for", "192.0.2.1")]).await == 403);
     let status = printed(&member.tell(&["status", "--verbose"], false));
-    assert!(status.contains("A STRANGER CAN") && status.contains("make itself root"), "{status}");
+    assert!(status.contains("WITHOUT A LOGIN, A CLIENT CAN") && status.contains("make itself root"), "{status}");
 }
 
 #[test]

@@ -300,7 +300,7 @@ fn the_environment_says_who_a_member_is_where_its_file_does_not() {
         let output = output.output().expect("it runs");
         String::from_utf8(output.stdout).expect("text") + &String::from_utf8(output.stderr).expect("text")
     };
-    assert!(check("m1").contains("OK (member m1 of ensemble solo"), "{}", check("m1"));
+    assert!(check("m1").contains("OK (member m1 of cluster solo"), "{}", check("m1"));
     assert!(check("m2").contains("unknown member \"m2\": [[members]] lists m1"), "{}", check("m2"));
     assert!(check("").contains("missing key \"member\""), "{}", check(""));
 }
@@ -330,7 +330,7 @@ fn preflight_tells_what_a_running_member_takes_and_that_it_does_not_know_another
     let file = solo.folder.path().join("m2.toml");
     std::fs::write(&file, text.replace("\"data\"", "\"data2\"") + &second).expect("it can be written");
     let told = preflight(file, "m2");
-    assert!(told.contains("m2 (ID 2) is not a member of ensemble solo: run `conclave member add`"), "{told}");
+    assert!(told.contains("m2 (ID 2) is not a member of cluster solo: run `conclave member add`"), "{told}");
     assert!(told.contains(&format!("m1 runs, but cannot be reached at {peer} (members.peer)")), "{told}");
     assert!(solo.stop().success());
 }

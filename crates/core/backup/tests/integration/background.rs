@@ -128,7 +128,7 @@ async fn scrubbing_repairs_damaged_files_and_the_folder_can_start_a_new_ensemble
     let view = running.handle().view();
     assert!(view.state.revision() > revision && view.state.get(TABLE, &80_u32.to_be_bytes()).is_some());
     assert_ne!(view.members.ensemble_id, number, "it is another ensemble");
-    wait_for_diary(&running.handle(), "was made an ensemble of its own").await;
+    wait_for_diary(&running.handle(), "was made a cluster of its own").await;
     running.stop().await;
 }
 

@@ -20,8 +20,8 @@ fn an_empty_folder_is_claimed_and_known_ever_after() {
     let refused = open_identity(&mut folder, &member(1)).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "data folder mismatch: it belongs to member m2 (id 2) of ensemble orders, \
-         this member is member m1 (id 1) of ensemble orders. Check `data` and `member`"
+        "data folder mismatch: it belongs to member m2 (id 2) of cluster orders, \
+         this member is member m1 (id 1) of cluster orders. Check `data` and `member`"
     );
 }
 

@@ -243,7 +243,7 @@ pub(crate) struct Commands(Receiver<Command>);
 pub(crate) fn open(data: &Path) -> (DiaryStore, DiarySender, Commands) {
     let folder = Folder::open(&data.join(DIARY_FOLDER));
     if let Err(problem) = &folder {
-        warn!("cannot open the diary: {problem}");
+        warn!("cannot open the election log: {problem}");
     }
     let files = folder.ok().map(|folder| Arc::new(Mutex::new(Files::new(folder))));
     let (commands, receiver) = sync_channel(WAITING_MAX);
@@ -254,7 +254,7 @@ impl DiarySender {
     /// Queues an entry without blocking. The entry is dropped if the queue is full.
     pub(crate) fn write(&self, entry: DiaryEntry) {
         if self.commands.try_send(Command::Entry(entry.into())).is_err() {
-            warn!("diary entry dropped: {WAITING_MAX} entries wait for the disk");
+            warn!("entry of the election log dropped: {WAITING_MAX} entries wait for the disk");
         }
     }
 
@@ -304,7 +304,7 @@ fn run_writer<S: Storage>(files: &Mutex<Files<S>>, commands: &Commands, sync_aft
         match commands.0.recv_timeout(sync_after) {
             Ok(Command::Entry(entry)) => {
                 let Some(line) = encode(&entry) else {
-                    warn!("diary entry dropped: it exceeds {LINE_BYTES_MAX} bytes");
+                    warn!("entry of the election log dropped: it exceeds {LINE_BYTES_MAX} bytes");
                     continue;
                 };
                 let (lost, written) = lock(files).add(line);
@@ -338,11 +338,11 @@ impl FailureLog {
     fn note(&mut self, outcome: io::Result<()>) {
         match outcome {
             Ok(()) if self.is_failing => {
-                warn!("diary writable again; {} entries dropped", self.lost);
+                warn!("election log writable again; {} entries dropped", self.lost);
                 *self = FailureLog::default();
             }
             Err(problem) if !self.is_failing => {
-                warn!("cannot write the diary: {problem}. The newest entries are only in memory");
+                warn!("cannot write the election log: {problem}. The newest entries are only in memory");
                 self.is_failing = true;
             }
             _ => {}

@@ -261,7 +261,7 @@ pub async fn start_with(
     for core in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {
         threads.push(spawn("core", move || core.run())?);
     }
-    info!("member {} of ensemble {} started", own.name, options.ensemble);
+    info!("member {} of cluster {} started", own.name, options.ensemble);
     Ok(Running {
         handle,
         shared,

@@ -277,7 +277,7 @@ impl Display for Cause {
             }
             Self::ReplicationStalled => f.write_str("its entries reach no quorum"),
             Self::HandedOver { to, why } => write!(f, "handed over to {to}: {why}"),
-            Self::Removed => f.write_str("removed from the ensemble"),
+            Self::Removed => f.write_str("removed from the cluster"),
             Self::PreVoteFailed => f.write_str("lost the pre-vote"),
             Self::ElectionLost => f.write_str("lost the election"),
             Self::Voted { to } => write!(f, "voted for {to}"),

@@ -101,7 +101,7 @@ impl<P: Payload> Raft<P> {
     fn pre_campaign(&mut self, trigger: Trigger, former: Follower) {
         self.outbox.reset_timer(TimerReset::Election);
 
-        // A member that cannot campaign must still stop protecting a silent leader, or it would refuse all candidates.
+        // A member that cannot campaign still stops protecting a silent leader, so that it can vote for another one.
         if !self.is_electable() {
             if let RoleState::Follower(follower) = &mut self.role_state {
                 follower.silent |= former.silent;

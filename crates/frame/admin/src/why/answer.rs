@@ -16,7 +16,7 @@ const UNANSWERED: u64 = 100_000;
 /// One line of the answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Statement<'a> {
-    /// The diaries contain no election.
+    /// The election logs contain no election.
     NoElection,
     /// The winner of the last election leads.
     Leads(Election<'a>),
@@ -26,7 +26,7 @@ pub enum Statement<'a> {
     FollowedLast(KnownLeader<'a>),
     /// There is no leader. This was the last one.
     NoLeader(KnownLeader<'a>),
-    /// The diaries do not contain the election of the present leader.
+    /// The election logs do not contain the election of the present leader.
     UnknownElection {
         /// The leader's name.
         leader: &'a str,

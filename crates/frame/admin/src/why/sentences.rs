@@ -16,7 +16,7 @@ fn line(statement: Statement<'_>, now: u64) -> String {
     let since = |entry: &DiaryEntry| moment(entry.unix_milliseconds, now);
     let at = |entry: &DiaryEntry| time_of_day(entry.unix_milliseconds);
     match statement {
-        Statement::NoElection => "The diaries contain no election.".to_owned(),
+        Statement::NoElection => "The election logs contain no election.".to_owned(),
         Statement::Leads(election) => {
             let DiaryEntry { member, term, .. } = election.entry;
             let since = since(election.entry);
@@ -40,20 +40,20 @@ fn line(statement: Statement<'_>, now: u64) -> String {
             format!("No leader. The last one was {name}, elected at {} (term {}).", since(entry), entry.term)
         }
         Statement::UnknownElection { leader, term } => {
-            format!("{leader} leads in term {term}. The diaries do not contain its election.")
+            format!("{leader} leads in term {term}. The election logs do not contain its election.")
         }
         Statement::Votes(facts) => votes(facts),
         Statement::Conditions(facts) => format!("At that moment: {}.", conditions_in_words(facts).unwrap_or_default()),
         Statement::Restarted(start) => format!("{} restarted at {} after a crash or a kill.", start.member, at(start)),
-        Statement::LeadershipEnded(end) => format!("Diary of {} at {}: {}.", end.member, at(end), end.text),
+        Statement::LeadershipEnded(end) => format!("Election log of {} at {}: {}.", end.member, at(end), end.text),
         Statement::NotElected(attempt) => {
             format!("{} is not elected: at {} it {}.", attempt.member, at(attempt), attempt.text)
         }
         Statement::Unreachable { member, last: Some(last) } => {
-            format!("{member} is not reachable; its diary on disk ends at {}.", at(last))
+            format!("{member} is not reachable; its election log on disk ends at {}.", at(last))
         }
         Statement::Unreachable { member, last: None } => {
-            format!("{member} is not reachable; its diary is not available.")
+            format!("{member} is not reachable; its election log is not available.")
         }
         Statement::ProtocolEvent(event) => format!("{} at {}: {}.", event.member, since(event), event.text),
     }

@@ -59,7 +59,7 @@ pub(crate) fn under(leader: Option<&str>) -> Facts {
     Facts { role: Some("any".to_owned()), leader: leader.map(str::to_owned), ..Facts::default() }
 }
 
-/// The diaries of m2 and m3. That of m1 is missing.
+/// The election logs of m2 and m3. That of m1 is missing.
 pub(crate) fn entries() -> Vec<DiaryEntry> {
     let elected = Facts {
         cause: Some(DiaryCause::ConnectionLost),

@@ -152,7 +152,7 @@ super::words! {
         "{member} 的证书已于 {date} 过期：{key}。";
     CERTIFICATE_ADVICE: "Replace the file with a renewed certificate.", "请用续期后的证书替换该文件。";
     open_ports(ports): "These ports are open beside guarded ones: {ports}.", "其他端口已受保护，而这些端口仍然开放：{ports}。";
-    OPEN_PORTS_ADVICE: "Give each a login, or remove it. `conclave status` shows what a stranger can do there.",
+    OPEN_PORTS_ADVICE: "Give each a login, or remove it. `conclave status` shows what an anonymous client can do there.",
         "请为每个端口启用登录，或将其移除。`conclave status` 会显示陌生人在这些端口上能做什么。";
     open_steps(ports): "Each client certificate has all rights on these ports: {ports}.", "在这些端口上，每个客户端证书都拥有全部权限：{ports}。";
     OPEN_STEPS_ADVICE: "Give each client its own rights. `conclave status` names the steps.",

@@ -37,7 +37,7 @@ super::words! {
         "查看所有协议的决策需要 reader 角色。登录某个协议后，只显示该用户有权查看的决策。";
     NEEDS_OPERATOR: "Administrative changes need the role operator.", "查看管理操作需要 operator 角色。";
     STARTING:
-        "This member is reading its log, so it shows only the diaries.",
+        "This member is reading its log, so it shows only the election logs.",
         "本节点正在读取日志，因此只显示各节点的事件日志。";
     OUTDATED:
         "No leader confirms this member's data, so the newest decisions may be missing.",
@@ -52,7 +52,7 @@ super::words! {
     NO_WRITES:
         "Most plain writes and deletions by clients are no decisions. See the item's history, or the audit log.",
         "客户端的普通写入和删除大多不属于决策。请查看条目的历史版本或审计日志。";
-    diary_missing(member): "The newest entries of the diary of {member} may be missing.", "可能缺少 {member} 最新的事件日志。";
+    diary_missing(member): "The newest entries of the election log of {member} may be missing.", "可能缺少 {member} 最新的事件日志。";
     audit_since(member, time):
         "{member} remembers administrative changes since its start at {time}. Its audit log has the earlier ones.",
         "{member} 只记得 {time} 启动之后的管理操作。更早的记录见其审计日志。";

@@ -17,10 +17,10 @@ super::words! {
     NEW_EVENTS: "Show new events", "显示新事件";
     OLDER: "Older events", "更早的事件";
     NEWEST: "Newest events", "最新的事件";
-    NO_EVENTS: "The diaries have no such event.", "事件日志中没有符合条件的事件。";
+    NO_EVENTS: "The election logs have no such event.", "事件日志中没有符合条件的事件。";
     DECISIONS: "The timeline also has the decisions of the protocols.", "各协议的决策记录见时间线。";
     TERM: "Term", "任期";
-    DIARY_LINE: "Diary", "日志原文";
+    DIARY_LINE: "Election log", "日志原文";
     VOTES: "Votes", "投票";
     CONDITIONS: "At that moment", "当时的状况";
     missing_diary(member, error):
@@ -36,10 +36,10 @@ super::words! {
     gap(start, end): "No leader from {start} to {end}", "{start} 至 {end} 没有领导者";
     bar(term, start): "Term {term}, from {start}", "任期 {term}，始于 {start}";
     uncertain_bar(term, start):
-        "Term {term}, from {start}. No diary has its end.",
+        "Term {term}, from {start}. No election log has its end.",
         "任期 {term}，始于 {start}。事件日志中没有其结束时间。";
 
-    NO_ELECTION: "The diaries contain no election.", "事件日志中没有选举记录。";
+    NO_ELECTION: "The election logs contain no election.", "事件日志中没有选举记录。";
     elected(member, time, term):
         "{member} was elected at {time} (term {term}).",
         "{member} 于 {time} 当选（任期 {term}）。";
@@ -59,7 +59,7 @@ super::words! {
         "There is no leader. The last one was {member}, elected at {time} (term {term}).",
         "当前没有领导者。上一任是 {member}，于 {time} 当选（任期 {term}）。";
     unknown_election(member, term):
-        "{member} leads in term {term}. The diaries do not contain its election.",
+        "{member} leads in term {term}. The election logs do not contain its election.",
         "{member} 是任期 {term} 的领导者。事件日志中没有这次选举的记录。";
     votes(list): "Votes: {list}.", "投票情况：{list}。";
     election_took(milliseconds, list):
@@ -72,7 +72,7 @@ super::words! {
     restarted(member, time):
         "{member} restarted at {time} after a crash or a kill.",
         "{member} 在崩溃或被强制终止后，于 {time} 重新启动。";
-    entry_of(member, time, entry): "Diary of {member} at {time}: {entry}.", "{member} 在 {time} 的记录：{entry}。";
+    entry_of(member, time, entry): "Election log of {member} at {time}: {entry}.", "{member} 在 {time} 的记录：{entry}。";
     not_elected(member, time, entry):
         "{member} is not elected. Its last attempt was at {time}: {entry}.",
         "{member} 未能当选。最近一次尝试在 {time}：{entry}。";
@@ -80,7 +80,7 @@ super::words! {
         "{member} does not answer. Its last known entry is from {time}.",
         "{member} 没有响应。已知的最后一条记录在 {time}。";
     unreachable_without_diary(member):
-        "{member} does not answer, and its diary is missing here.",
+        "{member} does not answer, and its election log is missing here.",
         "{member} 没有响应，此处缺少它的事件日志。";
 
     disk_sync(newest, worst): "disk sync {newest}, recent maximum {worst}", "磁盘同步 {newest}，近期最长 {worst}";

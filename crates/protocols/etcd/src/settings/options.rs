@@ -17,7 +17,7 @@ settings::section! {
     }
     pub(super) const KEYS: "etcd" in EtcdOptions[] {
         /// Clients may change the members of the cluster while etcd's authentication is off. That affects all protocols.
-        member_changes: Option<bool> = None => OptionalFlag("true, unless strangers reach this port and are no operators");
+        member_changes: Option<bool> = None => OptionalFlag("true, unless anonymous clients reach this port and are no operators");
         // A nested transaction has the operations that its parents have left.
         /// Maximum number of comparisons, or of operations in one branch, of a transaction (`--max-txn-ops`).
         max_txn_operations: usize = 128 => Count(1, 100_000);

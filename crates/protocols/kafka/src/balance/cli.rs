@@ -64,7 +64,7 @@ enum KafkaCommand {
 enum BalanceAction {
     /// Shows the settings, the load of each broker, and the moves under way
     Status,
-    /// Changes settings. They are stored in the ensemble. A new throttle applies to moves under way
+    /// Changes settings. They are stored in the cluster. A new throttle applies to moves under way
     #[command(after_help = SETTINGS_HELP)]
     Set {
         /// A setting and its value, such as rebalance=new_brokers
@@ -253,7 +253,7 @@ impl Controller {
         }
         let (controller, status) = Controller::find(Arc::clone(&self.members)).await?;
         if !status.is_active_controller {
-            let reason = "Kafka has no active controller: no broker has connected yet, or the ensemble has no leader";
+            let reason = "Kafka has no active controller: no broker has connected yet, or the cluster has no leader";
             return Err(CommandError::Remote(reason.to_owned()));
         }
         *self = controller;

@@ -78,7 +78,7 @@ impl Decision<'_, '_> {
         };
         if name == KRAFT_VERSION {
             // Tools name it along with the others when they upgrade to a release.
-            let cause = format!("The members of the ensemble need level {KRAFT_LEVEL}.");
+            let cause = format!("The members of the cluster need level {KRAFT_LEVEL}.");
             return if level == KRAFT_LEVEL { Ok(None) } else { Err(refused(cause)) };
         }
         self.check_support(name, level).map_err(refused)?;

@@ -147,7 +147,7 @@ impl<'c> Change<'c> {
             return;
         }
 
-        // Without new replicas to wait for, fewer replicas than before must all be in sync.
+        // If the partition ends with fewer replicas than before, all of them must be in sync.
         let is_smaller = self.adding.len() < self.removing.len();
         if is_smaller && !contains(&isr, &replicas) {
             return;
@@ -188,7 +188,7 @@ impl<'c> Change<'c> {
         }
         record.leader = leader;
 
-        // An eligible replica is elected only from an empty in-sync set, which it now starts again.
+        // An eligible replica is elected only if none in the in-sync set can lead, so it starts that set again.
         if self.eligible.contains(&leader) {
             self.isr = vec![leader];
             self.eligible.retain(|&broker| broker != leader);

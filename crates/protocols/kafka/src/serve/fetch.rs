@@ -142,7 +142,7 @@ async fn read(
                 error!(
                     broker,
                     "a broker has read the metadata log up to offset {} of epoch {}, and the log ends at {end_offset}: \
-                     the ensemble lost records. Delete the folder `__cluster_metadata-0` of the broker",
+                     the cluster lost records. Delete the folder `__cluster_metadata-0` of the broker",
                     partition.fetch_offset,
                     partition.last_fetched_epoch,
                 );

@@ -29,7 +29,7 @@ pub(crate) enum RebalanceMode {
     Always,
 }
 
-/// The settings of balancing. They are stored in the ensemble, and apply to moves under way.
+/// The settings of balancing. They are stored in the cluster, and apply to moves under way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BalanceSettings {
     pub(crate) rebalance: RebalanceMode,

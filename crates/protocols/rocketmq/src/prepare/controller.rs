@@ -191,7 +191,7 @@ fn choose(
         };
         let is_complete = set.master_epoch > 0 && !candidates.iter().any(is_foreign);
         if !is_complete || !set.replicas.keys().all(is_heard) {
-            begin(&mut set, is_complete, "the brokers know newer epochs than the ensemble");
+            begin(&mut set, is_complete, "the brokers know newer epochs than the cluster");
             put(transaction, name, &set);
         }
     }

@@ -147,7 +147,7 @@ pub(super) fn note_position(set: &mut ReplicaSet, heard: &Candidate, candidates:
     let mut is_checked = position.is_empty();
     if is_new && !is_checked {
         match of_master {
-            _ if set.master_epoch == 0 => begin(set, false, "the brokers have messages from before the ensemble"),
+            _ if set.master_epoch == 0 => begin(set, false, "the brokers have messages from before the cluster"),
             Some(of_master) if position <= of_master => is_checked = true,
             Some(_) => begin(set, false, &format!("the new replica {id} has messages that the master lacks")),
             None => {}

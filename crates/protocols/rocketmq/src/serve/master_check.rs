@@ -80,7 +80,7 @@ fn election_cause(shared: &Shared, state: &State, name: &str, set: &ReplicaSet) 
     let is_alive = |id: &u64| replica_lease(state, name, *id).is_some();
     let candidates = shared.heartbeats.candidates(state, name);
     if let Some(newer) = candidates.iter().find(|heard| heard.epoch > set.last_master_epoch() && set.master_epoch > 0) {
-        return Some(format!("replica {} knows epoch {}, which is newer than the ensemble's", newer.id, newer.epoch));
+        return Some(format!("replica {} knows epoch {}, which is newer than the cluster's", newer.id, newer.epoch));
     }
     match set.master {
         Some(master) => (!is_alive(&master)).then(|| format!("the heartbeats of master {master} ended")),

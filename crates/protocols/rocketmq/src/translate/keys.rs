@@ -92,7 +92,7 @@ const CONTROLLER: &[Row] = &[
         "scanInactiveMasterInterval electMasterMaxRetryCount jRaftScanWaitTimeoutMs",
         Needless("the leader looks for lost masters four times a second, until it has elected one"),
     ),
-    ("jRaftElectionTimeoutMs", Needless("the section `[timing]` controls the election of the ensemble's leader")),
+    ("jRaftElectionTimeoutMs", Needless("the section `[timing]` controls the election of the cluster's leader")),
     (
         "controllerThreadPoolNums controllerRequestThreadPoolQueueCapacity",
         Needless("requests beyond 64 for each connection wait in the client"),

@@ -91,7 +91,7 @@ fn hosts(
         return Ok((hosts, *place));
     }
     document.remarks.push(
-        "the ensemble has one member, because a name server does not know the others. For several, translate with --members".to_owned(),
+        "the cluster has one member, because a name server does not know the others. For several, translate with --members".to_owned(),
     );
     let own = own.or_else(|| bound.filter(|bound| !is_any(bound)).map(str::to_owned)).unwrap_or_else(|| {
         document.remarks.push(format!(

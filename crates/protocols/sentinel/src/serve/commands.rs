@@ -18,7 +18,7 @@ const COMMANDS: [CommandInfo; 4] = [
 
 /// Each subcommand with its arguments, and its line in `SENTINEL HELP`.
 const SUBCOMMANDS: [(&str, &str, &str); 18] = [
-    ("ckquorum", " <name>", "Tells whether the ensemble has a quorum for a failover."),
+    ("ckquorum", " <name>", "Tells whether the cluster has a quorum for a failover."),
     ("failover", " <name> [COORDINATED]", "Promotes a replica. Writes wait until it has all data."),
     ("flushconfig", "", "Does nothing: each change is on disk before its reply."),
     ("get-master-addr-by-name", " <name>", "Returns the host and the port of the master."),

@@ -122,7 +122,7 @@ fn addresses(
 ) -> Result<(Vec<Address>, usize), String> {
     let all: Vec<Address> = if arguments.members.is_empty() {
         document.remarks.push(if known.is_empty() {
-            "the ensemble has one member, because the file knows no other Sentinel. For several, translate with --members".to_owned()
+            "the cluster has one member, because the file knows no other Sentinel. For several, translate with --members".to_owned()
         } else {
             "the members are this Sentinel and each known-sentinel. If one of them is gone, translate with --members".to_owned()
         });

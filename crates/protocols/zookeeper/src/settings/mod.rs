@@ -41,6 +41,6 @@ const LISTENER_KEYS: &[SettingKey<ZooKeeperSettings>] = frontend::listener_keys!
     tls_certificate: "ZooKeeper: `ssl.keyStore.location`.",
     tls_client_authorities: "ZooKeeper: `ssl.trustStore.location`.",
     tls_client_optional: "ZooKeeper: `ssl.clientAuth=want`.",
-    tls_mode: "The default is `off`. `optional` is `client.portUnification`, `required` is `secureClientPort` without `clientPort`.",
+    tls_mode: "`optional` is `client.portUnification`, `required` is `secureClientPort` without `clientPort`.",
     older: [tls_required, tls_on_plain_port],
 });

@@ -81,7 +81,7 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("maxTimeToWaitForEpoch", Needless(ELECTIONS)),
     ("leaderServes", No("every member serves clients. members.priority sets the leader preference")),
     ("peerType", No("`conclave member add --learner` adds an observer (learner)")),
-    ("standaloneEnabled", No("a single server is an ensemble with one member")),
+    ("standaloneEnabled", No("a single server is a cluster with one member")),
     ("reconfigEnabled", Flag("zookeeper.reconfig")),
     ("dynamicConfigFile", Elsewhere),
     ("skipACL", Elsewhere),

@@ -31,27 +31,104 @@ fn conclave(words: &[&str]) -> String {
     output_of(&mut command, "").unwrap()
 }
 
-/// The section of a command, and those of all commands below it.
-fn sections(words: &[&str]) -> String {
-    let help = conclave(&[words, &["--help"]].concat());
-    let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
-    let level = if words.len() > 1 { "###" } else { "##" };
-    let title = [&["conclave"], words].concat().join(" ");
-    let mut text = format!("\n{level} {title}\n\n```text\n{}\n```\n", lines.join("\n"));
+/// The help of one command, in pieces: each option with its description, and each other line.
+struct Help {
+    words: Vec<String>,
+    pieces: Vec<String>,
+}
+
+/// The long name of the option that a piece describes.
+fn option_of(piece: &str) -> Option<&str> {
+    let is_option = piece.starts_with("  -") || piece.starts_with("      --");
+    piece.split_whitespace().find(|word| is_option && word.starts_with("--"))
+}
+
+fn in_one_line(piece: &str) -> String {
+    piece.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// The help of a command, and that of all commands below it.
+fn helps(words: &[&str]) -> Vec<Help> {
+    let text = conclave(&[words, &["--help"]].concat());
+    let lines: Vec<&str> = text.trim_end().lines().map(str::trim_end).collect();
+    let mut pieces: Vec<String> = Vec::new();
+    for line in &lines {
+        let goes_on = line.is_empty() || line.starts_with("       ");
+        match pieces.last_mut() {
+            Some(last) if goes_on && option_of(last).is_some() => *last += &format!("{line}\n"),
+            _ => pieces.push(format!("{line}\n")),
+        }
+    }
+    let mut all = vec![Help { words: words.iter().map(|word| (*word).to_owned()).collect(), pieces }];
+
     let listed = lines.iter().skip_while(|line| **line != "Commands:").skip(1).take_while(|line| !line.is_empty());
     // A description goes on in lines with a deeper indent.
     for name in listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         if !name.is_empty() && name != "help" {
-            text += &sections(&[words, &[name]].concat());
+            all.extend(helps(&[words, &[name]].concat()));
         }
+    }
+    all
+}
+
+/// The most common description of each option, if at least four commands have it.
+fn shared_options(helps: &[Help]) -> BTreeMap<&str, String> {
+    let mut counts: BTreeMap<(&str, String), usize> = BTreeMap::new();
+    for piece in helps.iter().flat_map(|help| &help.pieces) {
+        if let Some(option) = option_of(piece) {
+            *counts.entry((option, in_one_line(piece))).or_default() += 1;
+        }
+    }
+    let mut common: Vec<_> = counts.into_iter().filter(|(_, count)| *count >= 4).collect();
+    common.sort_by_key(|(_, count)| *count);
+    common.into_iter().map(|(described, _)| described).collect()
+}
+
+fn section(help: &Help, shared: &BTreeMap<&str, String>) -> String {
+    let mut own = String::new();
+    let mut names = Vec::new();
+    for piece in &help.pieces {
+        match option_of(piece) {
+            Some("--help") => {}
+            Some(option) if shared.get(option) == Some(&in_one_line(piece)) => names.push(format!("`{option}`")),
+            _ => own += piece,
+        }
+    }
+    let own = own.trim_end().trim_end_matches("Options:").trim_end();
+
+    let level = if help.words.len() > 1 { "###" } else { "##" };
+    let title = format!("conclave {}", help.words.join(" "));
+    let mut text = format!("\n{level} {}\n\n```text\n{own}\n```\n", title.trim_end());
+    if !names.is_empty() {
+        text += &format!("\n[Shared options](#shared-options): {}\n", names.join(", "));
     }
     text
 }
 
+const COMMANDS_HEAD: &str = "\
+# Commands
+
+Each command with its options, as `--help` prints them. This page is generated; a test keeps it current.
+
+## Shared options
+
+Many commands have these options. Each section below names those that its command has.
+
+";
+
 #[test]
 fn the_page_of_commands_is_current() {
-    let head = "# Commands\n\nEach command with its options, as `--help` prints them. This page is generated; a test keeps it current.\n";
-    assert_current("commands.md", &(head.to_owned() + &sections(&[])));
+    let helps = helps(&[]);
+    let shared = shared_options(&helps);
+    let mut page = COMMANDS_HEAD.to_owned();
+    for (option, line) in shared.iter().filter(|(option, _)| **option != "--help") {
+        let (_, rest) = line.split_once(option).unwrap();
+        let (value, description) =
+            if rest.starts_with(" <") { rest.split_at(rest.find("> ").unwrap() + 1) } else { ("", rest) };
+        page += &format!("- `{option}{value}`:{description}\n");
+    }
+    page.extend(helps.iter().map(|help| section(help, &shared)));
+    assert_current("commands.md", &page);
 }
 
 #[test]

@@ -52,12 +52,12 @@ async fn one_survivor_becomes_a_new_ensemble_and_the_lost_are_refused() {
     wait_for_words(
         "the diary",
         || diary(&survivor),
-        &["was made an ensemble of its own", "no longer members are m2, m3"],
+        &["was made a cluster of its own", "no longer members are m2, m3"],
     );
     // One that was lost comes back with all that it had: it is nobody here.
     ensemble.restart("m2").unwrap();
     let log = || survivor.log();
-    wait_for_words("the survivor", log, &["peer refused", "ensemble ID mismatch"]);
+    wait_for_words("the survivor", log, &["peer refused", "cluster ID mismatch"]);
     assert_eq!(admin::status(&lost.admin).unwrap()["can_commit"], false);
     etcdctl(&survivor.etcd, &["put", "after", "all"], "").unwrap();
     ensemble.kill("m2").unwrap();

@@ -94,7 +94,7 @@ fn members_with_emptied_disks_start_no_second_cluster_beside_one_with_data() {
     }
     ensemble.restart_together(&["m2", "m3"]).unwrap();
     for emptied in [&m2, &m3] {
-        wait_for_words("its log", || emptied.log(), &["does not bootstrap a new ensemble: m1 has the data of one"]);
+        wait_for_words("its log", || emptied.log(), &["does not bootstrap a new cluster: m1 has the data of one"]);
         wait_for_words(
             "its health",
             || health(emptied),
@@ -120,7 +120,7 @@ fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
     restore(&m1);
     ensemble.restart_together(&["m1", "m2", "m3"]).unwrap();
     for empty in [&m2, &m3] {
-        wait_for_words("its log", || empty.log(), &["does not bootstrap a new ensemble: m1 has the data of one"]);
+        wait_for_words("its log", || empty.log(), &["does not bootstrap a new cluster: m1 has the data of one"]);
         wait_for_words("its health", || health(empty), &["need the same restored backup"]);
     }
 

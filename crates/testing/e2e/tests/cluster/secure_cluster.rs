@@ -47,7 +47,11 @@ fn the_first_pages_lead_to_a_secure_cluster() {
     // The last script waits only for a quorum.
     wait_until("a status with the open steps", || {
         let status = wait_for_status(&machines, "1 voter may fail");
-        if status.contains("A STRANGER CAN") && status.contains(OPEN_STEPS) { Ok(()) } else { Err(status) }
+        if status.contains("WITHOUT A LOGIN, A CLIENT CAN") && status.contains(OPEN_STEPS) {
+            Ok(())
+        } else {
+            Err(status)
+        }
     });
     // Later shells begin where the page goes on, and get the variables that it exports.
     assert_eq!(into_clients, "cd clients\n");

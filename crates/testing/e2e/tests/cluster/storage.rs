@@ -190,7 +190,7 @@ fn a_member_takes_small_pages_of_memory_once_it_has_read_its_log() {
     assert!(status.contains("THP_enabled:\t0"), "{status}");
 }
 
-/// The header of a record; its body follows (`docs/formats.md`).
+/// The header of a record; its body follows (`contributing/encodings.md`).
 const HEADER_BYTES: u64 = 48;
 
 #[test]

@@ -23,7 +23,7 @@ fn settings(unit: &str) -> Vec<&str> {
 fn an_instance_differs_from_the_unit_only_by_its_folders() {
     let named =
         UNIT.replace("Directory=conclave\n", "Directory=conclave-%i\n").replace("/etc/conclave/", "/etc/conclave/%i/");
-    let named = named.replace("a coordination ensemble", "the coordination ensemble %i");
+    let named = named.replace("a coordination cluster", "the coordination cluster %i");
     assert_eq!(settings(TEMPLATE), settings(&named));
     for needed in
         ["Type=notify", "TimeoutStartSec=infinity", "RuntimeDirectory=conclave", "RuntimeDirectoryPreserve=restart"]

@@ -245,7 +245,7 @@ impl World {
         self.scheduler.after(away, Action::Start { id, incarnation });
     }
 
-    /// Kills the program that is too old for the ensemble's feature level. The restart installs a newer program.
+    /// Kills the program that is too old for the cluster's feature level. The restart installs a newer program.
     pub(super) fn upgrade_old_program(&mut self, pair: Pair) {
         self.recorder.coverage().count("older versions refused by others");
         let is_old = |id: &NodeId| self.hosts[id].peer_version == FIRST_VERSION;

@@ -248,7 +248,7 @@ pub enum Event {
         /// The outcome, as text for operators.
         reason: String,
     },
-    /// A peer says that this member was removed from the ensemble.
+    /// A peer says that this member was removed from the cluster.
     Removed {
         /// The reporting peer.
         by: NodeId,
@@ -344,7 +344,7 @@ pub struct MemberEffects {
     pub diary: Vec<DiaryEntry>,
     /// The member must stop: it cannot go on without risking a wrong answer.
     pub fatal: Option<String>,
-    /// The member was removed from the ensemble, and must stop after the other effects.
+    /// The member was removed from the cluster, and must stop after the other effects.
     pub retired: Option<String>,
     /// The ensemble has assigned this member number. Store it, and restart the member with it.
     pub numbered: Option<NodeId>,

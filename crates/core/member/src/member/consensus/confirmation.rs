@@ -48,8 +48,8 @@ impl Confirmation {
             return Monotonic::NEVER;
         }
 
-        // The followers that confirmed this leader wait for an election timeout before they campaign. Recent stalls
-        // extend that timeout.
+        // Followers bear a silent leader for about an election timeout, which recent stalls extend. This is no lease:
+        // followers whose connections break campaign at once.
         let timeouts = environment.options.timeouts();
         let allowance = Duration::from_millis(stalls.allowance_milliseconds(timeouts));
         self.confirmed.saturating_add(timeouts.election_min).saturating_add(allowance)

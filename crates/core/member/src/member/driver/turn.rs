@@ -87,7 +87,7 @@ impl Member {
                 break;
             }
 
-            // A turn applies only one batch of entries, so that a long backlog delays no heartbeat.
+            // One batch of entries uses up the budget of this turn, so that a long backlog delays no heartbeat.
             if !effects.apply.is_empty() || self.machine.is_preparing() {
                 apply_budget = 0;
             }

@@ -6,8 +6,8 @@
 //! - The leader and each follower exchange a [`ProgressReport`]. So a slow link or disk does not count as a stalled
 //!   one.
 //!
-//! So a member blames no peer for its
-//! own pause. Safety depends on nothing here.
+//! Times are those of the awake clock, which excludes this process's pauses. So a member blames no peer for its own
+//! pause. Safety depends on nothing here.
 
 use raft::{Cause, NodeId, Role, Ticket, Trigger};
 

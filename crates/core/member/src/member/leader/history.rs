@@ -17,7 +17,7 @@ use crate::clock::{Awake, Duration};
 pub(super) struct HistoryBound {
     /// The next check of the history's age.
     ages_due: Awake,
-    /// The last time at which young history was compacted for lack of room, by the same clock.
+    /// The last time at which young history was compacted for lack of room.
     cut_young_at: Option<Awake>,
 }
 

@@ -72,7 +72,7 @@ impl Bootstrap {
             self.have_data.remove(&peer);
         } else if self.have_data.insert(peer) {
             let line =
-                format!("does not bootstrap a new ensemble: {} has the data of one", environment.diary.name(peer));
+                format!("does not bootstrap a new cluster: {} has the data of one", environment.diary.name(peer));
             environment.diary.note(DiaryKind::Membership, line);
         }
     }
@@ -136,8 +136,7 @@ impl Bootstrap {
         }
         let silent = names(environment, self.silent_members(environment, consensus));
         if !silent.is_empty() && self.have_data.is_empty() {
-            let line =
-                format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new ensemble");
+            let line = format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new cluster");
             environment.diary.note(DiaryKind::Membership, line);
         }
     }
@@ -215,7 +214,7 @@ impl Bootstrap {
             "bootstrap.wait"
         };
         Some(format!(
-            "the bootstrap of a new ensemble waits for {} ({key})",
+            "the bootstrap of a new cluster waits for {} ({key})",
             names(environment, self.silent_members(environment, consensus))
         ))
     }

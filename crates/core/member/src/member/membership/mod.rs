@@ -157,7 +157,7 @@ impl Cluster {
     ) -> JoinAnswer {
         if request.ensemble != environment.options.ensemble {
             let own = &environment.options.ensemble;
-            return JoinAnswer::Waiting(format!("the address belongs to ensemble {own:?}: check members.admin"));
+            return JoinAnswer::Waiting(format!("the address belongs to cluster {own:?}: check members.admin"));
         }
         if !is_leading {
             let members = self.state.members();

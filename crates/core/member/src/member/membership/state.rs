@@ -195,7 +195,7 @@ impl MembershipState {
             self.introduce_at = None;
         }
         if belonged && !membership.contains(id) && self.retires_at.is_none() {
-            environment.diary.note(DiaryKind::Membership, "was removed from the ensemble".into());
+            environment.diary.note(DiaryKind::Membership, "was removed from the cluster".into());
             let grace_period = environment.options.timeouts().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
             self.retires_at = Some(now.monotonic().saturating_add(grace_period));
         }
@@ -212,7 +212,7 @@ impl MembershipState {
             return;
         }
         if level.version > before.version {
-            let line = format!("the ensemble uses peer protocol {} now: older versions are refused", level.version);
+            let line = format!("the cluster uses peer protocol {} now: older versions are refused", level.version);
             environment.diary.note(DiaryKind::Membership, line);
         }
     }
@@ -268,7 +268,7 @@ impl MembershipState {
             None => "To reuse the machine, empty the data folder, set `join = true` and add a new member".to_owned(),
         };
         environment.effects.retired =
-            Some(format!("member {id} was removed from ensemble {:?}. {advice}", environment.options.ensemble));
+            Some(format!("member {id} was removed from cluster {:?}. {advice}", environment.options.ensemble));
         true
     }
 
@@ -339,7 +339,7 @@ impl MembershipState {
 /// Handles a peer that expects the member `number` at this address. Only an empty folder can take that number.
 pub(in crate::member) fn numbered(environment: &mut Environment, consensus: &Consensus, number: NodeId) {
     if consensus.is_blank() && environment.effects.numbered.is_none() {
-        let text = format!("the ensemble assigned member number {}: restarting with it", number.0);
+        let text = format!("the cluster assigned member number {}: restarting with it", number.0);
         environment.diary.note(DiaryKind::Membership, text);
         environment.effects.numbered = Some(number);
     }

@@ -122,6 +122,7 @@ impl LogRepair {
         progress: &Progress,
         now: Now,
     ) {
+        // Once nothing is missing, forget what a repair has learned. A read of the disk may still be under way.
         let Some(target) = consensus.raft().missing() else {
             if self.inventory_due > Monotonic::START || self.known.last().is_some() {
                 *self = LogRepair { reading_for: std::mem::take(&mut self.reading_for), ..LogRepair::default() };

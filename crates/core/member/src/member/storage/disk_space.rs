@@ -53,7 +53,7 @@ impl LowSpace {
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Space {
     own: Option<DiskShortage>,
-    /// The start of this member's shortage, in monotonic nanoseconds and in Unix milliseconds.
+    /// The start of this member's shortage, by the monotonic clock and in Unix milliseconds.
     since: (Monotonic, u64),
     /// The reports of the connected peers that are short.
     peers: BTreeMap<NodeId, DiskSpace>,

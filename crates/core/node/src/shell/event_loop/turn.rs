@@ -32,12 +32,12 @@ pub enum Fatal {
     /// The member has failed. A restart may help.
     #[error("fatal error, shutting down: {0}")]
     Failed(String),
-    /// The member was removed from the ensemble, and can never rejoin with this data folder.
+    /// The member was removed from the cluster, and can never rejoin with this data folder.
     #[error("{0}")]
     Removed(String),
     /// The ensemble has assigned a new member number. The caller stops the member, calls
     /// [`Options::take_number`](crate::Options::take_number), and starts it again.
-    #[error("the ensemble assigned member number {}: restarting with it", .0.0)]
+    #[error("the cluster assigned member number {}: restarting with it", .0.0)]
     Numbered(NodeId),
 }
 

@@ -105,20 +105,20 @@ pub(super) enum HandshakeError {
     #[error("version mismatch: the version of member {} {reason}. Upgrade that member", id_of(*.from))]
     Release { from: NodeId, reason: String },
     #[error(
-        "wrong member: the peer expected member {} of ensemble {:?}, this is member {} of ensemble {:?}. Check members.peer",
+        "wrong member: the peer expected member {} of cluster {:?}, this is member {} of cluster {:?}. Check members.peer",
         handshake.to.0, handshake.ensemble, own.0, ensemble
     )]
     WrongMember { handshake: Box<Handshake>, own: NodeId, ensemble: String },
     #[error("member {} connected to itself: duplicate members.peer, or a second process with the same ID", .0.0)]
     Itself(NodeId),
-    #[error("unknown member {} of ensemble {:?}: add it with `conclave member add`", .0.from.0, .0.ensemble)]
+    #[error("unknown member {} of cluster {:?}: add it with `conclave member add`", .0.from.0, .0.ensemble)]
     NotAMember(Box<Handshake>),
-    #[error("unknown member {} of ensemble {:?}: too many unknown members are connected (limit {UNKNOWN_PEERS_MAX})", .0.from.0, .0.ensemble)]
+    #[error("unknown member {} of cluster {:?}: too many unknown members are connected (limit {UNKNOWN_PEERS_MAX})", .0.from.0, .0.ensemble)]
     TooManyUnknownPeers(Box<Handshake>),
-    #[error("member {} was removed from ensemble {:?}", .0.from.0, .0.ensemble)]
+    #[error("member {} was removed from cluster {:?}", .0.from.0, .0.ensemble)]
     Removed(Box<Handshake>),
     #[error(
-        "ensemble ID mismatch: member {} has {:016x}, this member has {own:016x}. They were bootstrapped separately. Check \
+        "cluster ID mismatch: member {} has {:016x}, this member has {own:016x}. They were bootstrapped separately. Check \
          members.peer. If it is right, find the members that have your data, and empty the data folders of the others",
         handshake.from.0, handshake.ensemble_id
     )]
@@ -137,11 +137,11 @@ pub(super) enum HandshakeError {
     #[error("cannot accept member {} yet: {reason}. Check the disk of the member that refuses", id_of(*from))]
     Unsaved { from: NodeId, reason: PeerIdentityError },
     #[error(
-        "member number mismatch: member {} is number {} here, and number {} in the ensemble. If the member was removed before, \
+        "member number mismatch: member {} is number {} here, and number {} in the cluster. If the member was removed before, \
          start it with an empty data folder", id_of(*own), own.0, number.0
     )]
     Numbered { own: NodeId, number: NodeId },
-    #[error("this member was removed from the ensemble: {0}")]
+    #[error("this member was removed from the cluster: {0}")]
     Expelled(String),
     #[error("connection refused by the peer: {0}")]
     Refused(String),

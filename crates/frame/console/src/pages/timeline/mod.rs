@@ -38,7 +38,7 @@ use crate::words::{Language, shell, timeline as words, why};
 use crate::zone::Zone;
 use crate::{Answer, Context, Need, Refusal, Routes};
 
-/// The numbers of the first sources of each kind. The diaries have 0.
+/// The numbers of the first sources of each kind. The election logs have 0.
 const FIRST_LOG: usize = 1;
 const FIRST_AUDIT: usize = 1000;
 /// The operation of `conclave snapshot save` in the audit log.

@@ -44,7 +44,7 @@ fn page(language: Language, query: &str) -> String {
 fn the_timeline_names_each_member_whose_events_may_be_missing() {
     let page = page(Language::English, "");
     for part in [
-        "the diary of m1 may be missing",
+        "the election log of m1 may be missing",
         "Administrative changes on m1 may be missing",
         "m2 remembers administrative changes since its start at 2026-03-01 12:00:00",
         "m2 has forgotten the administrative changes through store",

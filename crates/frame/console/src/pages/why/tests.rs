@@ -25,7 +25,7 @@ fn the_cause_is_told_in_both_languages_without_the_diary_of_the_old_leader() {
         ]
     );
     let page = page(Language::English, &snapshot, "");
-    for part in ["granted by m2, m3; no answer from m1", "m1 does not answer, and its diary is missing here."] {
+    for part in ["granted by m2, m3; no answer from m1", "m1 does not answer, and its election log is missing here."] {
         assert!(page.contains(part), "{part} is missing in {page}");
     }
     assert!(

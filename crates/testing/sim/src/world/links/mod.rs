@@ -28,7 +28,7 @@ const LEARNS_LATE: (u64, u64) = (5, 200 * MILLISECOND);
 pub(super) enum Attempted {
     /// The members are connected, a retry is scheduled, or neither member wants the connection.
     Handled,
-    /// One program is too old for the ensemble's feature level. The caller must upgrade it.
+    /// One program is too old for the cluster's feature level. The caller must upgrade it.
     VersionMismatch,
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::clock::{Duration, Monotonic};
 use crate::{DiaryKind, Now};
 
-/// A series ends after this many nanoseconds without an entry.
+/// A series ends after this time without an entry.
 const PAUSE: Duration = Duration::from_secs(60);
 /// The limit of tracked series. At the limit all series restart, which only causes some extra entries.
 const SERIES_MAX: usize = 256;

@@ -313,7 +313,7 @@ impl DiaryWriter {
             Cause::HandedOver { to, why } => {
                 format!("transferred leadership to {}: {}", self.name(*to), self.transfer_reason(*why))
             }
-            Cause::Removed => "removed from the ensemble".into(),
+            Cause::Removed => "removed from the cluster".into(),
             Cause::PreVoteFailed => "lost the pre-vote".into(),
             Cause::ElectionLost => "lost the election".into(),
             Cause::Voted { to } => format!("voted for {}", self.name(*to)),

@@ -34,7 +34,7 @@ fn a_majority_bootstraps_once_the_others_were_silent_for_long_enough() {
     let mut ensemble = two_of_three(false);
     ensemble.pass(WAIT - Duration::from_millis(100));
     assert!(!has_leader(&ensemble));
-    assert_eq!(obstacle(&ensemble, ALL[0]), "the bootstrap of a new ensemble waits for m3 (bootstrap.wait)");
+    assert_eq!(obstacle(&ensemble, ALL[0]), "the bootstrap of a new cluster waits for m3 (bootstrap.wait)");
     ensemble.pass(WAIT);
     assert!(has_leader(&ensemble));
     assert_eq!(obstacle(&ensemble, ALL[0]), "");

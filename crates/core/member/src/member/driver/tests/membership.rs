@@ -42,7 +42,7 @@ fn a_leader_that_is_removed_answers_before_it_goes() {
         let answer = remove(&mut ensemble, through, leader);
         assert_eq!(answer, Ok(Answer::Changed { member: leader }), "asked at the leader: {through_the_leader}");
         ensemble.settle();
-        assert_eq!(ensemble.diary_lines(leader, DiaryKind::Membership).last(), Some(&"was removed from the ensemble"));
+        assert_eq!(ensemble.diary_lines(leader, DiaryKind::Membership).last(), Some(&"was removed from the cluster"));
         ensemble.pass(Duration::from_secs(1));
         assert_ne!(ensemble.leader(), leader);
     }

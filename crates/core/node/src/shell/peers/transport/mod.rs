@@ -150,7 +150,7 @@ impl Transport {
     pub(in crate::shell) fn follow(self: &Arc<Self>, runtime: &Handle, membership: &Peers) {
         let _guard = self.replacing.lock().expect("no holder of the peer set panics");
         self.replace(runtime, self.peer_set.load().follow(self.own.id, membership));
-        // The *feature level* lists the formats that the ensemble uses. If it rose, a connected peer may be too old.
+        // The *feature level* lists the formats that the cluster uses. If it rose, a connected peer may be too old.
         for peer in self.peer_set.load().peers.values() {
             let mut connections = peer.lock();
             if connections.release.as_ref().is_some_and(|release| membership.level.check(release).is_err()) {

@@ -227,7 +227,7 @@ fn every_cause_has_a_text() {
         (handed_over(TransferCause::Preferred), "transferred leadership to m2: the new leader has a higher priority"),
         (handed_over(TransferCause::Removed), "transferred leadership to m2: the old leader is no longer a voter"),
         (Cause::ReplicationStalled, "its entries reach no quorum"),
-        (Cause::Removed, "removed from the ensemble"),
+        (Cause::Removed, "removed from the cluster"),
         (Cause::PreVoteFailed, "lost the pre-vote"),
         (Cause::ElectionLost, "lost the election"),
         (Cause::Voted { to: M2 }, "voted for m2"),
