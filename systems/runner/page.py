@@ -13,7 +13,7 @@ from .trial import System
 SYSTEMS = TESTS.parent
 ROOT = SYSTEMS.parent
 PAGE = ROOT / "docs/systems.md"
-REFERENCE = ROOT / "docs/reference/systems.md"
+REFERENCE = ROOT / "systems/TRIALS.md"
 
 # The results on the page, by system and variant. A new system so needs no run of the others.
 RESULTS = SYSTEMS / "results.json"
@@ -69,7 +69,7 @@ def verdicts(protocol: str, results: dict[str, dict[str, Result]]) -> str:
     variants = [variant for variant in VARIANTS if original or variant != ORIGINAL]
     rows = []
     for _, system, current in systems_of(protocol, results):
-        link = f"[{system.title}](reference/systems.md#{anchor(system.title)})"
+        link = f"[{system.title}](../systems/TRIALS.md#{anchor(system.title)})"
         rows.append([link, system.version, *(verdict(current.get(variant)) for variant in variants)])
     head = ["system", "version", "Conclave", "with 1 GiB", *([original.title] if original else [])]
     return f"## {HEADINGS[protocol]}\n\n{table(head, rows)}"
@@ -79,7 +79,7 @@ def steps(protocol: str, results: dict[str, dict[str, Result]]) -> str:
     parts = [f"## {HEADINGS[protocol]}"]
     for name, system, current in systems_of(protocol, results):
         settings = ", ".join(f"`{key} = {json.dumps(value)}`" for key, value in system.settings.items())
-        source = f"Source: [`{name}.py`](../../systems/tests/{name}.py)."
+        source = f"Source: [`{name}.py`](tests/{name}.py)."
         parts += [f"### {system.title}", f"{source} The run sets {settings}." if settings else source]
         if DEFAULT in current:
             done = [step for step in current[DEFAULT]["steps"] if step != LAST_STEP]

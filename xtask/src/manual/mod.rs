@@ -40,7 +40,7 @@ const MERMAID: [(&str, &str); 3] = [
 /// A page in the list of `docs/README.md`.
 pub(crate) struct Entry<'a> {
     /// The heading above it.
-    pub(crate) part: &'a str,
+    part: &'a str,
     title: &'a str,
     /// The path of its file, from `docs`.
     pub(crate) page: &'a str,

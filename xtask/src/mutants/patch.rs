@@ -1,5 +1,5 @@
 //! A known bug as a patch file: `xtask/mutants/NAME.patch`. The first line describes the bug, and headers name the
-//! checks that must find it (see `docs/testing.md`). The rest is a unified diff, as `git diff -U1` writes it.
+//! checks that must find it (see `contributing/testing.md`). The rest is a unified diff, as `git diff -U1` writes it.
 //!
 //! All patches go into one copy of the source, so the changed lines ask `crate::mutated("NAME")` whether their bug is
 //! chosen. Line numbers do not count: the old lines of a hunk must stand in the file exactly once.

@@ -177,7 +177,7 @@ fn check_machine(suites: &[&Suite]) -> anyhow::Result<()> {
     }
     ensure!(
         problems.is_empty(),
-        "this machine cannot run all chosen suites (see docs/testing.md):\n{}",
+        "this machine cannot run all chosen suites (see contributing/testing.md):\n{}",
         problems.join("\n")
     );
     Ok(())

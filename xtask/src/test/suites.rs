@@ -432,6 +432,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     "clippy.toml",
     "crates/base/reload/",
     "crates/base/tls/",
+    "contributing/",
     "crates/conclave/",
     "crates/frame/settings/",
     "crates/protocols/example-protocol/",

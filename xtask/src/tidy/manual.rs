@@ -1,11 +1,9 @@
-//! The manual as a whole: its entrance lists each page once, and only pages for developers name tests.
+//! The manual as a whole: its entrance lists each page once, and no page names a test.
 
 use super::{File, claims};
 use crate::manual::contents;
 
 const ENTRANCE: &str = "README.md";
-/// The part of the entrance that lists the pages for developers.
-const FOR_DEVELOPERS: &str = "Internals";
 
 /// Checks the pages in `docs`.
 pub(super) fn check(files: &[File]) -> Vec<String> {
@@ -14,15 +12,12 @@ pub(super) fn check(files: &[File]) -> Vec<String> {
     let entries = contents(pages.iter().find(|(name, _)| *name == ENTRANCE).map_or("", |(_, text)| text));
     let mut findings = Vec::new();
     for (name, text) in pages {
-        let parts: Vec<&str> = entries.iter().filter(|entry| entry.page == name).map(|entry| entry.part).collect();
-        if parts.len() != 1 && name != ENTRANCE {
-            findings.push(format!("docs/{ENTRANCE}: {name} is listed {} times: list it once", parts.len()));
+        let count = entries.iter().filter(|entry| entry.page == name).count();
+        if count != 1 && name != ENTRANCE {
+            findings.push(format!("docs/{ENTRANCE}: {name} is listed {count} times: list it once"));
         }
-        if !parts.contains(&FOR_DEVELOPERS) {
-            let naming = (1..).zip(text.lines()).filter(|(_, line)| claims::named(line).next().is_some());
-            findings
-                .extend(naming.map(|(number, _)| format!("docs/{name}:{number}: a page for operators names a test")));
-        }
+        let naming = (1..).zip(text.lines()).filter(|(_, line)| claims::named(line).next().is_some());
+        findings.extend(naming.map(|(number, _)| format!("docs/{name}:{number}: a page for operators names a test")));
     }
     findings
 }
@@ -37,8 +32,8 @@ mod tests {
     }
 
     #[test]
-    fn each_page_is_listed_once_and_only_internals_name_tests() {
-        let entrance = "## Start\n- [A](a.md): a\n- [B](b.md): b\n## Internals\n- [B](b.md): b\n- [C](c.md): c\n";
+    fn each_page_is_listed_once_and_names_no_test() {
+        let entrance = "## Start\n- [A](a.md): a\n- [B](b.md): b\n## Reference\n- [B](b.md): b\n- [C](c.md): c\n";
         let named = "It holds\n(test: it_holds).\n";
         let expected = [
             "docs/a.md:2: a page for operators names a test",
@@ -46,7 +41,7 @@ mod tests {
             "docs/README.md: d.md is listed 0 times: list it once",
         ];
         assert_eq!(
-            findings(&[("README.md", entrance), ("a.md", named), ("b.md", ""), ("c.md", named), ("d.md", "")]),
+            findings(&[("README.md", entrance), ("a.md", named), ("b.md", ""), ("c.md", ""), ("d.md", "")]),
             expected
         );
     }
