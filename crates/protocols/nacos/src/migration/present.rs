@@ -27,7 +27,7 @@ pub(super) struct Consent {
     pub(super) yes: bool,
 }
 
-/// What the start of a bridge does to the members' data.
+/// The effect of a new bridge on the members' data.
 #[derive(Default)]
 pub(super) struct Effect {
     /// The items that are deleted, replaced or added. The operator must agree if there are any.

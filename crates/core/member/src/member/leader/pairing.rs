@@ -25,11 +25,11 @@ pub(super) struct Pairing {
     meetings: u16,
     last_arrival: Monotonic,
     last_sources: [Option<Source>; 2],
-    /// What the last request found, if it waits for a partner.
+    /// The finding of the last request, if it waits for a partner.
     waiting: Option<Company>,
 }
 
-/// What a request finds at the leader.
+/// The situation that a request finds at the leader.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Company {
     None,
