@@ -130,7 +130,7 @@ enum Command {
     /// Build what users install, below `target/package`
     #[command(subcommand)]
     Package(package::Package),
-    /// Replace the members of a running ensemble one by one: from each supported version to this tree, and back
+    /// Replace the members of a running cluster one by one: from each supported version to this tree, and back
     Upgrade {
         /// The older versions
         #[arg(default_values = old_server::SUPPORTED)]

@@ -137,7 +137,6 @@ const RULES: &str = "\
 - An unknown key is an error.
 - Times need a unit (`ms`, `s`, `m`, `h`), and sizes may have one (`B`, `KiB`, `MiB`, `GiB`). Put a value with a unit in quotes.
 - A member serves only the protocols for which its entry under `[[members]]` has an address.
-- Some keys also have an older name. A file may have both names only with the same value.
 
 The list under `[[members]]` bootstraps the cluster. From then on the cluster stores its members itself, so add and remove them with
 [`conclave member`](membership.md), and not in these files.
@@ -161,14 +160,25 @@ pub(crate) fn page() -> String {
     for (section, keys) in sections() {
         let title = title(section);
         let _ = write!(text, "\n## {title}\n\n| key | allowed | default | meaning |\n|---|---|---|---|\n");
-        for (KeyDescription { name, alias, allowed, help, .. }, default) in keys {
+        for (KeyDescription { name, allowed, help, .. }, default) in keys {
             let _ = writeln!(text, "| `{name}` | {allowed} | {default} | {help} |");
-            if let Some(alias) = alias {
-                let _ = writeln!(text, "| `{alias}` | {allowed} | {default} | Older name of `{name}`. |");
-            }
         }
     }
-    text + &derived_defaults()
+    text + &derived_defaults() + &older_names()
+}
+
+/// The table of the keys that had another name.
+fn older_names() -> String {
+    let mut text = "\n## Older names\n\n\
+                    These names still work. A file may have both names of a key only with the same value.\n\n\
+                    | older name | key |\n|---|---|\n"
+        .to_owned();
+    for KeyDescription { name, alias, .. } in describe::<Configuration>().map(|(key, _)| key) {
+        if let Some(alias) = alias {
+            let _ = writeln!(text, "| `{alias}` | `{name}` |");
+        }
+    }
+    text
 }
 
 /// The defaults with some values of `limits.memory_bytes`.

@@ -80,7 +80,7 @@ pub(super) static LISTEN: LazyLock<Vec<SettingKey<Configuration>>> = LazyLock::n
 
 fn listen_key(port: &'static str, purpose: &str) -> SettingKey<Configuration> {
     let kind = Kind::Listen(|configuration: &mut Configuration| &mut configuration.listen, port);
-    let help = format!("Listen address for {purpose}. Several are separated by commas.");
+    let help = format!("Listen address for {purpose}.");
     key(kept(format!("listen.{port}")), kind, Presence::Listen, kept(help))
 }
 

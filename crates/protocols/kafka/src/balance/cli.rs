@@ -27,7 +27,7 @@ const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(5);
 /// `--wait` outlasts elections, and gives up when no member has answered for this long.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Balances the partitions of Kafka's brokers, and drains brokers
+/// Balance the partitions of Kafka's brokers, and drain brokers
 #[derive(Parser)]
 #[command(name = "kafka")]
 struct Arguments {
@@ -40,10 +40,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum KafkaCommand {
-    /// Shows, plans, starts and stops the moves of replicas between brokers
+    /// Show, plan, start and stop the moves of replicas between brokers
     #[command(subcommand)]
     Balance(BalanceAction),
-    /// Moves all replicas off a broker. It gets no new ones
+    /// Move all replicas off a broker. It gets no new ones
     Drain {
         /// The broker's node.id
         #[arg(value_name = "ID")]
@@ -52,7 +52,7 @@ enum KafkaCommand {
         #[arg(long)]
         wait: bool,
     },
-    /// Lets a drained broker take replicas again
+    /// Let a drained broker take replicas again
     Undrain {
         /// The broker's node.id
         #[arg(value_name = "ID")]
@@ -62,16 +62,16 @@ enum KafkaCommand {
 
 #[derive(Subcommand)]
 enum BalanceAction {
-    /// Shows the settings, the load of each broker, and the moves under way
+    /// Show the settings, the load of each broker, and the moves under way
     Status,
-    /// Changes settings. They are stored in the cluster. A new throttle applies to moves under way
+    /// Change settings. They are stored in the cluster. A new throttle applies to moves under way
     #[command(after_help = SETTINGS_HELP)]
     Set {
         /// A setting and its value, such as rebalance=new_brokers
         #[arg(value_name = "KEY=VALUE", required = true, value_parser = assignment)]
         settings: Vec<(String, String)>,
     },
-    /// Shows the moves that `run` would make, and changes nothing
+    /// Show the moves that `run` would make, and change nothing
     Plan {
         /// Assume a further, empty broker (repeatable)
         #[arg(long, value_name = "ID[:RACK]", value_parser = new_broker)]
@@ -80,13 +80,13 @@ enum BalanceAction {
         #[arg(long, value_name = "ID")]
         remove: Vec<i32>,
     },
-    /// Balances once: replicas, racks, disks, bytes and preferred leaders
+    /// Balance once: replicas, racks, disks, bytes and preferred leaders
     Run {
         /// Wait until all moves have ended
         #[arg(long)]
         wait: bool,
     },
-    /// Cancels the moves that Conclave started. None starts until `run`, `drain`, or a `set` that turns rebalance or heal on
+    /// Cancel the moves that Conclave started. None starts until `run`, `drain`, or a `set` that turns rebalance or heal on
     Stop,
 }
 

@@ -84,31 +84,54 @@ fn shared_options(helps: &[Help]) -> BTreeMap<&str, String> {
     common.into_iter().map(|(described, _)| described).collect()
 }
 
-fn section(help: &Help, shared: &BTreeMap<&str, String>) -> String {
+/// The section of one command. It leaves out the options of its group, and the list of its subcommands, whose sections follow.
+fn section(help: &Help, group: Option<&Help>, shared: &BTreeMap<&str, String>) -> String {
+    let inherited: Vec<String> = group.iter().flat_map(|group| &group.pieces).map(|piece| in_one_line(piece)).collect();
     let mut own = String::new();
     let mut names = Vec::new();
     for piece in &help.pieces {
-        match option_of(piece) {
-            Some("--help") => {}
-            Some(option) if shared.get(option) == Some(&in_one_line(piece)) => names.push(format!("`{option}`")),
-            _ => own += piece,
+        let Some(option) = option_of(piece) else {
+            own += piece;
+            continue;
+        };
+        let line = in_one_line(piece);
+        if option == "--help" || inherited.contains(&line) {
+            // The blank line that ends the options belongs to the last of them.
+            own += if piece.ends_with("\n\n") { "\n" } else { "" };
+        } else if shared.get(option) == Some(&line) {
+            names.push(format!("`{option}`"));
+        } else {
+            own += piece;
         }
     }
-    let own = own.trim_end().trim_end_matches("Options:").trim_end();
+
+    let title = ["conclave"].into_iter().chain(help.words.iter().map(String::as_str)).collect::<Vec<_>>().join(" ");
+    let adds_nothing = |paragraph: &str| {
+        let usage = paragraph.strip_prefix(&format!("Usage: {title}"));
+        let is_plain_usage =
+            usage.is_some_and(|usage| usage.split_whitespace().all(|word| PLAIN_USAGE.contains(&word)));
+        is_plain_usage
+            || ["", "Options:"].contains(&paragraph)
+            || (group.is_some() && paragraph.starts_with("Commands:"))
+    };
+    let paragraphs = own.split("\n\n").map(|paragraph| paragraph.trim_matches('\n'));
+    let own = paragraphs.filter(|paragraph| !adds_nothing(paragraph)).collect::<Vec<_>>().join("\n\n");
 
     let level = if help.words.len() > 1 { "###" } else { "##" };
-    let title = format!("conclave {}", help.words.join(" "));
-    let mut text = format!("\n{level} {}\n\n```text\n{own}\n```\n", title.trim_end());
+    let mut text = format!("\n{level} {title}\n\n```text\n{own}\n```\n");
     if !names.is_empty() {
         text += &format!("\n[Shared options](#shared-options): {}\n", names.join(", "));
     }
     text
 }
 
+/// A line of usage with only these words says no more than the heading.
+const PLAIN_USAGE: [&str; 2] = ["[OPTIONS]", "<COMMAND>"];
+
 const COMMANDS_HEAD: &str = "\
 # Commands
 
-Each command with its options, as `--help` prints them. This page is generated; a test keeps it current.
+Each command with its options, from `--help`. The options of a group, such as `conclave data`, hold for all its commands. This page is generated.
 
 ## Shared options
 
@@ -127,7 +150,10 @@ fn the_page_of_commands_is_current() {
             if rest.starts_with(" <") { rest.split_at(rest.find("> ").unwrap() + 1) } else { ("", rest) };
         page += &format!("- `{option}{value}`:{description}\n");
     }
-    page.extend(helps.iter().map(|help| section(help, &shared)));
+    for help in &helps {
+        let above = help.words.split_last().map(|(_, above)| above);
+        page += &section(help, helps.iter().find(|group| Some(&group.words[..]) == above), &shared);
+    }
     assert_current("commands.md", &page);
 }
 
@@ -156,8 +182,8 @@ const METRICS_HEAD: &str = "\
 All metrics of a member, by their page on the admin address. The etcd port also serves etcd's page, as `/metrics`.
 [Monitoring](monitoring.md#alerts) has the alerts. This page is generated; a test keeps it current.
 
-Histograms and summaries also have the usual series `_count` and `_sum`, and the label `le` or `quantile`. A metric has no series while
-its subject is missing, such as a problem or a group.
+The labels of a metric follow its type. Histograms and summaries also have the usual series `_count` and `_sum`, and the label `le` or `quantile`.
+A metric has no series while its subject is missing, such as a problem or a group.
 ";
 
 /// The labels of the metrics that an idle cluster may show without a series, or without these labels. `*` ends a prefix.
@@ -225,7 +251,7 @@ fn metrics(page: &str) -> BTreeMap<&str, Metric<'_>> {
 }
 
 fn table(page: &str) -> String {
-    let mut text = "| metric | type | labels | meaning |\n|---|---|---|---|\n".to_owned();
+    let mut text = "| metric | type | meaning |\n|---|---|---|\n".to_owned();
     for (name, Metric { kind, help, mut labels }) in metrics(page) {
         let is_meant = |rare: &str| rare.strip_suffix('*').map_or(rare == name, |prefix| name.starts_with(prefix));
         if let Some((_, rare)) = RARE.iter().find(|(rare, _)| is_meant(rare)) {
@@ -233,12 +259,12 @@ fn table(page: &str) -> String {
         }
         let labels = labels.unwrap_or_else(|| panic!("{name} has no series: add its labels to RARE"));
         assert!(!help.is_empty(), "{name} has no help");
-        let labels: Vec<String> = labels.iter().map(|label| format!("`{label}`")).collect();
+        let labels =
+            if labels.is_empty() { String::new() } else { format!(" by `{}`", Vec::from_iter(labels).join("`, `")) };
         // In OpenMetrics, only the series of a counter has the ending.
         let ending = if kind == "counter" && page.ends_with("# EOF\n") { "_total" } else { "" };
-        let cells: [&str; 4] =
-            [&format!("`{name}{ending}`"), kind, &labels.join(", "), &help.trim_end_matches('.').replace('|', "\\|")];
-        text += &format!("| {} |\n", cells.join(" | ")).replace("|  |", "| |");
+        let help = help.trim_end_matches('.').replace('|', "\\|");
+        text += &format!("| `{name}{ending}` | {kind}{labels} | {help} |\n");
     }
     text
 }
