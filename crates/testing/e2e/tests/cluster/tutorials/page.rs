@@ -87,7 +87,8 @@ fn quoted_code_is_that_of_the_examples() {
         ("kafka", &["broker.properties"]),
         ("redis-failover", &["counter.py"]),
     ];
-    assert_eq!(std::fs::read_dir(root().join("docs/tutorials")).unwrap().count(), examples.len(), "a page has no test");
+    let pages = std::fs::read_dir(root().join("docs/tutorials")).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(pages.filter(|page| page != "set-up.md").count(), examples.len(), "a page has no test");
     for (name, files) in examples {
         let source = |file: &&str| std::fs::read_to_string(root().join("examples/tutorials").join(file)).unwrap();
         let sources: Vec<String> = files.iter().map(|file| format!("\n{}", source(file))).collect();
