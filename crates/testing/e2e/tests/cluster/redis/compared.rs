@@ -83,13 +83,14 @@ impl Pair {
     /// Sends a command to both, and notes a difference under the name `case`. Returns the reply if both give it.
     fn ask(&mut self, case: &str, words: &[&str]) -> Option<Reply> {
         let [found, expected] = self.clients.each_mut().map(|client| client.call(words).unwrap());
-        if found != expected {
+        let agree = is_same(&found, &expected);
+        if !agree {
             self.differences.push(format!("{case}\n  Redis:    {expected:?}\n  Conclave: {found:?}"));
             if self.differences.len() == DIFFERENCES_MAX {
                 self.finish();
             }
         }
-        (found == expected).then_some(found)
+        agree.then_some(found)
     }
 
     /// Sends a random command of a rule behind the words of `prefix`, and returns its text.
@@ -105,6 +106,29 @@ impl Pair {
         let replay = format!("CONCLAVE_SEED={} cargo test -p conclave-e2e redis::compared", self.seed);
         assert!(self.differences.is_empty(), "{}\n{replay}", self.differences.join("\n"));
     }
+}
+
+/// Whether a member's reply is that of Redis 7.0, which prints a score with 17 digits. Members print as few as they need, like Redis since 7.2.
+fn is_same(found: &Reply, expected: &Reply) -> bool {
+    match (found, expected) {
+        (Reply::List(found), Reply::List(expected)) => {
+            found.len() == expected.len()
+                && found.iter().zip(expected).all(|(found, expected)| is_same(found, expected))
+        }
+        (Reply::Text(found), Reply::Text(expected)) if expected.contains('.') && found.len() < expected.len() => {
+            let bits = |text: &str| text.parse().map(f64::to_bits).ok();
+            let digits = expected.bytes().take_while(|byte| *byte != b'e').filter(u8::is_ascii_digit).count();
+            digits >= 16 && bits(found).is_some() && bits(found) == bits(expected)
+        }
+        _ => found == expected,
+    }
+}
+
+#[test]
+fn only_the_last_digits_of_a_long_score_may_differ() {
+    let same = |found: &str, expected: &str| is_same(&Reply::Text(found.into()), &Reply::Text(expected.into()));
+    assert!(same("3.232804000442308e+24", "3.2328040004423082e+24") && same("0.1", "0.10000000000000001"));
+    assert!(!same("3.23280400044231e+24", "3.2328040004423082e+24") && !same("1.5", "1.50"));
 }
 
 #[test]
