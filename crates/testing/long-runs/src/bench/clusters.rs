@@ -1,4 +1,4 @@
-//! `cargo xtask bench clusters`: memory and CPU time of many idle clusters for etcd. `docs/benchmarks.md` has the method.
+//! `cargo xtask bench clusters`: memory and CPU time of many idle clusters for etcd. `contributing/measurements.md` has the method.
 
 use std::fmt::Write as _;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `cargo xtask bench footprint`: peaks of resident memory. `docs/benchmarks.md` has the method.
+//! `cargo xtask bench footprint`: peaks of resident memory. `contributing/measurements.md` has the method.
 //!
 //! | module | what it holds |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! `cargo xtask bench neighbours`: does a client of one protocol hurt the clients of the others? `docs/benchmarks.md` has the method.
+//! `cargo xtask bench neighbours`: does a client of one protocol hurt the clients of the others? `contributing/measurements.md` has the method.
 //!
 //! | module | what it holds |
 //! |---|---|
