@@ -59,7 +59,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 37] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 38] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -107,6 +107,11 @@ const KNOWN_DEFECTS: [(&str, Outcome); 37] = [
     ("rdb aof ttls scripts: lose quorum, kill 0, start 0, write, write, regain quorum", KeptTheSame),
     // The same, but the replica has more bytes, in keys that have expired since.
     ("rdb aof ttls scripts: expire, new leader, lose quorum, kill 0, start 0, write, write, regain quorum", Diverged),
+    // The same, and both sides lose an older write that only a stopped replica has.
+    (
+        "none none rdb: lose quorum, kill 0, kill 1, start 0, write, start 1, write, write, stop 2, write, regain quorum",
+        Diverged,
+    ),
     // A new leader cannot tell that the only replica has started late.
     ("aof none: kill 1, kill 0, long wait, start 1 older, new leader, long wait, start 0", KeptTheSame),
     // A replica that has missed a failover links to the former master.

@@ -179,6 +179,8 @@ impl Trial {
         let erased = lost.iter().filter(|write| self.erased.contains(write)).count();
         let unexcused = lost.iter().filter(|write| !self.lost_in_wait.contains(write)).count();
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
+        // A write that Sentinel has lost too is no price of the other choice.
+        let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
         let master = self.conclave.coordinator.master();
         let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
@@ -191,11 +193,7 @@ impl Trial {
                 Ok(Outcome::Destroyed)
             }
             Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
-            Ordering::Greater
-                if !lost_by_sentinel.is_empty() && lost.iter().all(|write| self.diverged.contains(write)) =>
-            {
-                Ok(Outcome::Diverged)
-            }
+            Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if self.sentinel.coordinator.repointed_alone.contains(&master) => {
                 Ok(Outcome::NotRepointed)
             }
