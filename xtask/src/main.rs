@@ -202,7 +202,7 @@ enum Command {
         /// Try all stories of up to this number of events
         #[arg(long, default_value_t = 4)]
         length: u32,
-        /// The number of random longer stories
+        /// The number of random longer stories of each of the two kinds
         #[arg(long, default_value_t = 50_000)]
         random: u32,
     },

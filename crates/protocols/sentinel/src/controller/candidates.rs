@@ -1,6 +1,6 @@
 //! Candidates for promotion, and their order. Reads observations, and changes nothing.
 
-use std::cmp::Reverse;
+use std::cmp::{Reverse, min_by_key};
 use std::time::Duration;
 
 use super::{Address, Controller, Failover, Info, Link, Phase, Reason, Server};
@@ -32,12 +32,35 @@ pub(super) struct Candidate<'a> {
     pub(super) outdated: Option<&'static str>,
     /// It is a candidate only in place of an empty server.
     is_stale: bool,
+    /// Its history is the master's latest one, or nothing shows that it is an earlier one.
+    may_be_current: bool,
     was_lagging: bool,
     priority: u32,
     link_down: Duration,
 }
 
 impl Candidate<'_> {
+    /// The first keys of the order. An outdated server with keys comes before an empty one.
+    fn standing(&self) -> (Option<bool>, History) {
+        (self.outdated.map(|_| !self.info.has_keys()), self.history)
+    }
+
+    /// Whether it has a higher offset than `other`, and nothing shows that the two offsets do not compare.
+    fn is_ahead_of(&self, other: &Candidate<'_>) -> bool {
+        // An append-only file holds no offset, so a server that has loaded one may have any data.
+        let other_offset = other.info.reached_offset();
+        if other.has_restarted && other.info.has_keys() && other_offset == 0 {
+            return false;
+        }
+
+        // An earlier history lacks the master's latest writes, whichever offset it has reached.
+        if other.history == History::Current && !self.may_be_current {
+            return false;
+        }
+
+        self.info.reached_offset() > other_offset
+    }
+
     /// The failover with this target.
     pub(super) fn failover(&self, reason: Reason, phase: Phase) -> Failover {
         Failover {
@@ -98,6 +121,8 @@ impl Controller {
             is_current
         });
 
+        lift_those_ahead(&mut ranked);
+
         let in_step = ranked.iter().filter(|candidate| self.gap(candidate).is_none());
         let in_step_offset = in_step.map(|candidate| candidate.info.applied_offset()).max();
         ranked.sort_by_key(|candidate| {
@@ -109,8 +134,7 @@ impl Controller {
             let offset = Reverse(info.applied_offset());
             let is_ahead = in_step_offset.is_some_and(|other| info.applied_offset() > other);
             let behind = (reason != Reason::Planned && !is_ahead && self.gap(candidate).is_some()).then_some(offset);
-            let outdated = candidate.outdated.map(|_| !info.has_keys());
-            (outdated, candidate.history, behind, candidate.priority, offset, without_offset, &info.run_id)
+            (candidate.standing(), behind, candidate.priority, offset, without_offset, &info.run_id)
         });
         Candidates { ranked, excluded }
     }
@@ -154,6 +178,11 @@ impl Controller {
         let was_absent =
             replica.is_former_master || (replica.needs_repoint && (has_restarted || history == History::Unknown));
 
+        // The row lacks the replication ID of a master that ran while no leader watched. A replica's file has only that ID.
+        let is_unwatched = reason != Reason::Restarted && self.master_sample().is_none();
+        let may_have_gone_on = is_unwatched && !was_absent && info.follows(&self.topology().master.address);
+        let may_be_current = history == History::Current || (history == History::Unknown && may_have_gone_on);
+
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
         let age = self.now().saturating_sub(observed.process_since);
         let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
@@ -192,6 +221,7 @@ impl Controller {
                 has_restarted,
                 outdated: first_of(defects),
                 is_stale: is_stale && !is_forced && !is_successor,
+                may_be_current,
                 was_lagging: replica.is_lagging,
                 priority,
                 link_down,
@@ -232,6 +262,19 @@ impl Controller {
         let has_gone_on = reason != Reason::Restarted && info.follows(&topology.master.address);
         let known = of(&info.replication_id).or_else(|| of(&info.previous_replication_id).filter(|_| has_gone_on));
         known.or((may_hold_data && is_of_set).then_some(History::Unknown))
+    }
+}
+
+/// A defect only suggests that a candidate lacks data. So one that is ahead of others gets the best standing among them.
+fn lift_those_ahead(candidates: &mut [Candidate<'_>]) {
+    let lifted = |candidate: &Candidate<'_>| {
+        let overtaken = candidates.iter().filter(|other| candidate.is_ahead_of(other));
+        let best = overtaken.fold(candidate, |best, other| min_by_key(best, other, |one| one.standing()));
+        (best.outdated, best.history)
+    };
+    let standings: Vec<_> = candidates.iter().map(lifted).collect();
+    for (candidate, standing) in candidates.iter_mut().zip(standings) {
+        (candidate.outdated, candidate.history) = standing;
     }
 }
 

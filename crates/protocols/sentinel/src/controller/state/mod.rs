@@ -57,7 +57,7 @@ pub(super) struct Stage {
     pub(super) master_answers: u32,
     /// The master was down before this stage.
     pub(super) began_without_master: bool,
-    /// An earlier leader had marked the master as down, and had chosen no replica.
+    /// An earlier leader had marked the master as down.
     pub(super) has_inherited_outage: bool,
     /// The failover ends as soon as the master is unpaused.
     pub(super) abort: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct Stage {
 impl Controller {
     /// `topology` is committed, and holds all changes of earlier terms. `now` is the time since any fixed moment.
     pub(crate) fn new(term: u64, topology: Topology, options: Options, now: Duration) -> Controller {
-        let has_inherited_outage = topology.master.is_down && topology.failover.is_none();
+        let has_inherited_outage = topology.master.is_down;
         Controller {
             term,
             health: Health::new(now),

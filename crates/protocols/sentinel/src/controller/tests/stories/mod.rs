@@ -29,7 +29,7 @@ use std::io::Write as _;
 
 use self::search::{PACE, Tally};
 use self::side::Pace;
-use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, LostByBoth, NotRepointed, WaitedInVain};
+use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, LostByBoth, NoOffset, NotRepointed, WaitedInVain};
 use self::trial::{Finding, Trial};
 
 fn number(name: &str, default: usize) -> usize {
@@ -48,7 +48,13 @@ fn no_short_story_costs_more_than_under_sentinel() {
 
 #[test]
 fn no_random_story_costs_more_than_under_sentinel() {
-    assert_sound(&search::random(number("CONCLAVE_FUZZ_SEED", 0), number("CONCLAVE_FUZZ_ROUNDS", 40)));
+    assert_sound(&search::random(search::draw, number("CONCLAVE_FUZZ_SEED", 0), number("CONCLAVE_FUZZ_ROUNDS", 40)));
+}
+
+#[test]
+fn no_story_of_many_restarts_costs_more_than_under_sentinel() {
+    let count = number("CONCLAVE_FUZZ_ROUNDS", 40);
+    assert_sound(&search::random(search::draw_restarts, number("CONCLAVE_FUZZ_SEED", 0), count));
 }
 
 #[test]
@@ -59,7 +65,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 38] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 49] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -125,7 +131,35 @@ const KNOWN_DEFECTS: [(&str, Outcome); 38] = [
         "aof rdb rdb ttls: kill 1, kill 0, start 1 older, short wait, short wait, start 0, kill 0, long wait",
         KeptTheSame,
     ),
+    // The replica with the highest offset counts as outdated, and a replica with less does not.
+    ("rdb rdb rdb: cut 1, write, kill 0, stop 2, new leader, start 2", KeptTheSame),
+    ("rdb rdb rdb: stop 1, write, stop 2, kill 0, start 1, short wait, short wait, start 2, long wait", KeptTheSame),
+    ("rdb rdb rdb: cut 1, write, stop 0, start 0, kill 0, stop 2, start 2, new leader, long wait", KeptTheSame),
+    // The replica with the highest offset has a replication ID that no leader has seen.
+    ("rdb rdb rdb: cut 1, stop 0, lose quorum, start 0, write, stop 0, stop 2, start 2, regain quorum", KeptTheSame),
+    (
+        "rdb none rdb ttls: kill 1, lose quorum, stop 0, start 1 older, start 0, stop 0, stop 2, start 2, regain quorum",
+        KeptTheSame,
+    ),
+    // While no leader watches, one replica copies an empty master. The other one is down, and keeps the data.
+    ("none aof rdb: stop 2, kill 0, lose quorum, start 0, short wait, start 2, kill 0, regain quorum", KeptTheSame),
+    // A new leader finds that the chosen replica is gone, and that the other one has started late.
+    (
+        "rdb rdb rdb scripts: stop 0, kill 2, short wait, short wait, kill 1, lose quorum, start 2, regain quorum, long wait, start 0",
+        KeptTheSame,
+    ),
+    // Sentinel has promoted the better replica, which dies while a new leader still waits.
+    (
+        "none rdb aof scripts: kill 0, stop 1, short wait, new leader, start 1 older, short wait, kill 2, long wait, long wait, long wait",
+        WaitedInVain,
+    ),
     // One story for each further exception.
+    ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", NoOffset),
+    (
+        "aof none aof: kill 2, start 2, kill 0, new leader, kill 1, short wait, short wait, start 1 older, long wait, long wait",
+        NoOffset,
+    ),
+    ("rdb rdb rdb: stop 2, stop 1, kill 0, start 2 older, start 0, kill 0, start 1", LostByBoth),
     ("aof rdb rdb min-replicas: kill 0, kill 2, start 0 empty, start 2, write, stop 2, kill 1", KeptTheSame),
     ("none rdb none ttls: kill 0, new leader, stop 1, start 1, kill 2, long wait, start 2 older, kill 1", WaitedInVain),
     ("aof none: kill 0, long wait, lose quorum, start 0 empty, long wait, kill 1", NotRepointed),

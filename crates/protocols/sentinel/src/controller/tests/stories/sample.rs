@@ -15,6 +15,11 @@ use super::story::{Event, Story};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/recorded/stories.txt");
 const STORIES: usize = 220;
+/// Stories that no draw gives. They rest on the offset and the replication ID that a replica reads from its RDB file.
+const CHOSEN: [&str; 2] = [
+    "rdb rdb rdb: cut 1, write, kill 0, stop 2, new leader, start 2, long wait, start 0, heal, long wait",
+    "rdb rdb rdb: cut 1, lose quorum, stop 0, start 0, write, stop 0, stop 2, start 2, regain quorum, long wait",
+];
 const DURATION_MAX: Duration = Duration::from_secs(60);
 
 /// A poll follows each event, and a full copy ends before the next one.
@@ -85,12 +90,13 @@ fn drawn(seed: u64) -> Option<String> {
 #[test]
 fn the_models_predict_the_ends_in_the_file() {
     if std::env::var_os("CONCLAVE_WRITE_PAGES").is_some() {
-        let lines: Vec<String> = (0..).filter_map(drawn).take(STORIES).collect();
+        let chosen = CHOSEN.map(|story| line(&story.parse().unwrap(), PACE));
+        let lines: Vec<String> = (0..).filter_map(drawn).take(STORIES).chain(chosen).collect();
         std::fs::write(FILE, format!("{}{}\n", head(), lines.join("\n"))).unwrap();
     }
     let text = std::fs::read_to_string(FILE).unwrap();
     let lines: Vec<&str> = text.strip_prefix(&head()).expect("the file has other timeouts").lines().collect();
-    assert_eq!(lines.len(), STORIES);
+    assert_eq!(lines.len(), STORIES + CHOSEN.len());
     for recorded in lines {
         let story = recorded.split(" | ").next().unwrap().parse().unwrap();
         assert_eq!(line(&story, PACE), recorded, "write the file with CONCLAVE_WRITE_PAGES=1, and replay it");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use sim::rng::Rng;
 
 use super::side::Pace;
-use super::story::{Event, HABITS, PERSISTENCE, Persistence, Story};
+use super::story::{Disk, Event, HABITS, PERSISTENCE, Persistence, Story};
 use super::trial::{Finding, Outcome, Trial};
 
 /// A change takes less time than a poll, and a start less than a full copy. Two short waits stay below `down_after`, three do not.
@@ -142,8 +142,8 @@ pub(super) fn exhaustive(length: usize) -> Tally {
     })
 }
 
-/// One story for each of `count` seeds.
-pub(super) fn random(first_seed: usize, count: usize) -> Tally {
+/// One story from `draw` for each of `count` seeds.
+pub(super) fn random(draw: fn(&mut Rng, usize) -> Story, first_seed: usize, count: usize) -> Tally {
     in_parallel(count, |number, tally| {
         let mut rng = Rng::new((first_seed + number) as u64);
         let length = 5 + rng.position(10);
@@ -160,9 +160,28 @@ pub(super) fn draw(rng: &mut Rng, length: usize) -> Story {
     let servers: Vec<Persistence> = (0..2 + rng.below(2)).map(|_| rng.pick(&PERSISTENCE).unwrap().0).collect();
     // Without these, most stories would have no write.
     let events = [Event::all(servers.len()), vec![Event::Write; 2]].concat();
+    story_of(servers, &events, rng, length)
+}
+
+/// A story in which three servers restart often. Most of them keep an offset on their disks, so the leader has a real choice.
+pub(super) fn draw_restarts(rng: &mut Rng, length: usize) -> Story {
+    use Event::*;
+    let persistence = |_| if rng.percent(50) { Persistence::Snapshots } else { rng.pick(&PERSISTENCE).unwrap().0 };
+    let servers = (0..3).map(persistence).collect();
+
+    let mut events = [[Write; 3], [ShortWait; 3]].concat();
+    events.extend([LongWait, NewLeader, LoseQuorum, RegainQuorum, RegainQuorum, Cut(1), Stop(0), Kill(0)]);
+    for index in 0..3 {
+        events.extend([Stop(index), Stop(index), Kill(index)]);
+        events.extend([Disk::Same, Disk::Same, Disk::Same, Disk::Older].map(|disk| Start(index, disk)));
+    }
+    story_of(servers, &events, rng, length)
+}
+
+fn story_of(servers: Vec<Persistence>, events: &[Event], rng: &mut Rng, length: usize) -> Story {
     let mut story = Story { servers, habits: Vec::new(), events: Vec::new() };
     while story.events.len() < length {
-        story.events.extend(rng.pick(&events).filter(|event| story.allows(*event)));
+        story.events.extend(rng.pick(events).filter(|event| story.allows(*event)));
     }
     story
 }

@@ -203,6 +203,13 @@ impl<C: Coordinator> Side<C> {
         self.acknowledged.iter().copied().filter(|write| !kept.contains(write)).collect()
     }
 
+    /// The acknowledged writes that no running server has.
+    pub(super) fn out_of_reach(&self) -> Vec<u64> {
+        let is_in_reach =
+            |write: &u64| self.servers().iter().any(|server| !server.is_dead && server.data.contains(write));
+        self.acknowledged.iter().copied().filter(|write| !is_in_reach(write)).collect()
+    }
+
     pub(super) fn take(&mut self, event: Event) {
         self.position += 1;
         if self.habits.contains(&Habit::ExpiringKeys) && self.takes_writes() {

@@ -9,6 +9,7 @@ use super::super::world::World;
 use super::sentinels::Sentinels;
 use super::side::{Coordinator as _, Pace, Side, conclave, is_writable, keys};
 use super::story::{Event, Story};
+use crate::controller::Loaded;
 
 /// A broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +28,8 @@ pub(super) enum Outcome {
     KeptTheSame,
     /// Both sides have lost writes. The story's own faults have destroyed each copy of those that Conclave has lost beyond Sentinel's.
     Destroyed,
-    /// Sentinel had promoted a replica while Conclave still waited. Then the master returned with a worse disk, and nothing showed that.
+    /// Sentinel had promoted a replica while Conclave still waited. Then the master returned with a worse disk, and nothing
+    /// showed that. Or a further fault left no running server with these writes.
     WaitedInVain,
     /// Without a quorum, a master returned with less data and took writes. So either choice loses some, and offsets count only bytes.
     Diverged,
@@ -36,6 +38,8 @@ pub(super) enum Outcome {
     /// Both sides had kept a master that lacked these writes, and nothing showed that. Sentinel got them back by a later failover,
     /// because it compares offsets of different histories.
     LostByBoth,
+    /// Conclave chose between a replica with an offset and one that had loaded an append-only file. Nothing showed which had more.
+    NoOffset,
 }
 
 #[derive(Clone)]
@@ -48,14 +52,17 @@ pub(super) struct Trial {
     has_kept_more: bool,
     /// The writes that a full copy has erased from one of Conclave's servers, while it had a quorum.
     erased: Vec<u64>,
-    /// The last master that both sides have named.
-    common_master: usize,
-    /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
+    /// The last master that both sides have named, or that Conclave has promoted without a loss.
+    sound_master: usize,
+    /// The writes that this master lacked when it returned, after only Sentinel had replaced it. And those that no
+    /// running server had, while only Conclave's set had no master.
     lost_in_wait: Vec<u64>,
     /// The writes that a master has taken without a quorum, while it lacked earlier ones.
     diverged: Vec<u64>,
-    /// The writes that the running master of both sides lacked after a long wait.
+    /// The writes that the running master of both sides lacked, after a long wait or once Conclave had accepted it.
     lost_by_both: Vec<u64>,
+    /// The writes that a master lacked which Conclave had chosen while a running replica had no offset.
+    lost_without_offset: Vec<u64>,
 }
 
 impl Trial {
@@ -69,10 +76,11 @@ impl Trial {
             pace,
             has_kept_more: false,
             erased: Vec::new(),
-            common_master: 0,
+            sound_master: 0,
             lost_in_wait: Vec::new(),
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
+            lost_without_offset: Vec::new(),
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -84,27 +92,51 @@ impl Trial {
         let earlier = self.conclave.acknowledged.clone();
         let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
         let [own, other] = masters(self);
+        let is_choice_blind = self.is_choice_blind();
+        let ends_process_in_wait = self.waits_alone() && matches!(event, Event::Kill(_) | Event::Stop(_));
         self.conclave.take(event);
+        if is_choice_blind && self.conclave.coordinator.master() != own {
+            self.lost_without_offset.extend(self.conclave.lost());
+        }
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
 
         // Without a quorum, no coordinator can keep a replica from copying its restarted master.
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
         self.erased.extend(erased.filter(|_| self.story.has_quorum()));
 
-        if own == self.common_master && own != other && matches!(event, Event::Start(index, _) if index == own) {
-            self.lost_in_wait = self.conclave.lost();
+        if own == self.sound_master && own != other && matches!(event, Event::Start(index, _) if index == own) {
+            self.lost_in_wait.extend(self.conclave.lost());
         }
 
         self.sentinel.take(event);
+        if ends_process_in_wait || self.waits_alone() {
+            self.lost_in_wait.extend(self.conclave.out_of_reach());
+        }
         self.align_roles();
         let [own, other] = masters(self);
-        if own == other {
-            self.common_master = own;
+        if own == other || self.conclave.lost().is_empty() {
+            self.sound_master = own;
         }
-        if own == other && event == Event::LongWait && self.conclave.master().and(self.sentinel.master()).is_some() {
+        let row = &self.conclave.coordinator.row;
+        let is_settled = |master: &Model| event == Event::LongWait || master.run_id == row.master.run_id;
+        if own == other && self.conclave.master().is_some_and(is_settled) && self.sentinel.master().is_some() {
             let lost_by_sentinel = self.sentinel.lost();
             self.lost_by_both.extend(self.conclave.lost().into_iter().filter(|write| lost_by_sentinel.contains(write)));
         }
+    }
+
+    /// Whether two replicas run, and one of them has had no link since it loaded an append-only file.
+    fn is_choice_blind(&self) -> bool {
+        let master = self.conclave.coordinator.master();
+        let servers = self.conclave.servers().iter().enumerate();
+        let replicas: Vec<_> = servers.filter(|(index, server)| *index != master && !server.is_dead).collect();
+        let has_no_offset = |server: &Model| server.loaded == Loaded::AppendOnlyFile && server.backlog_start.is_none();
+        replicas.len() > 1 && replicas.iter().any(|(_, server)| has_no_offset(server))
+    }
+
+    /// Whether only Conclave's set has no master.
+    fn waits_alone(&self) -> bool {
+        self.conclave.master().is_none() && self.sentinel.master().is_some()
     }
 
     /// Once a failover has ended without a loss, the two sides may have different masters. The same fault would then hit a master on one
@@ -181,6 +213,7 @@ impl Trial {
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
+        let is_lost_without_offset = |write: &u64| self.lost_without_offset.contains(write) || is_lost_by_both(write);
         let master = self.conclave.coordinator.master();
         let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
@@ -192,12 +225,13 @@ impl Trial {
             Ordering::Greater if !lost_by_sentinel.is_empty() && erased <= lost_by_sentinel.len() => {
                 Ok(Outcome::Destroyed)
             }
-            Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
-            Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if self.sentinel.coordinator.repointed_alone.contains(&master) => {
                 Ok(Outcome::NotRepointed)
             }
+            Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
+            Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
+            Ordering::Greater if lost.iter().all(is_lost_without_offset) => Ok(Outcome::NoOffset),
             Ordering::Greater => Err(Finding::KeepsLess),
         }
     }
