@@ -34,6 +34,7 @@ pub(super) struct Candidate<'a> {
     is_stale: bool,
     /// Its history is the master's latest one, or nothing shows that it is an earlier one.
     may_be_current: bool,
+    has_missed_failover: bool,
     was_lagging: bool,
     priority: u32,
     link_down: Duration,
@@ -47,18 +48,20 @@ impl Candidate<'_> {
 
     /// Whether it has a higher offset than `other`, and nothing shows that the two offsets do not compare.
     fn is_ahead_of(&self, other: &Candidate<'_>) -> bool {
-        // An append-only file holds no offset, so a server that has loaded one may have any data.
-        let other_offset = other.info.reached_offset();
-        if other.has_restarted && other.info.has_keys() && other_offset == 0 {
+        let has_higher_offset = self.info.reached_offset() > other.info.reached_offset();
+        if self.info.replication_id == other.info.replication_id {
+            return has_higher_offset;
+        }
+
+        // A server that has loaded an append-only file may have any data.
+        if other.info.has_keys_without_offset() {
             return false;
         }
 
-        // An earlier history lacks the master's latest writes, whichever offset it has reached.
-        if other.history == History::Current && !self.may_be_current {
-            return false;
-        }
-
-        self.info.reached_offset() > other_offset
+        // A master's offset can begin again after a restart. So an earlier history may have a higher one, and still lack writes.
+        let is_earlier =
+            (other.may_be_current && !self.may_be_current) || (self.has_missed_failover && !other.has_missed_failover);
+        has_higher_offset && !is_earlier
     }
 
     /// The failover with this target.
@@ -177,10 +180,12 @@ impl Controller {
         // After its restart, it may have linked to the former master.
         let was_absent =
             replica.is_former_master || (replica.needs_repoint && (has_restarted || history == History::Unknown));
+        let has_missed_failover = was_absent && history != History::Current;
 
-        // The row lacks the replication ID of a master that ran while no leader watched. A replica's file has only that ID.
+        // The row lacks the replication ID of a master that no leader has accepted. A replica's file has only that ID.
         let is_unwatched = reason != Reason::Restarted && self.master_sample().is_none();
-        let may_have_gone_on = is_unwatched && !was_absent && info.follows(&self.topology().master.address);
+        let has_kept_up = !was_absent && !replica.is_lagging && info.follows(&self.topology().master.address);
+        let may_have_gone_on = has_kept_up && (is_unwatched || !has_restarted);
         let may_be_current = history == History::Current || (history == History::Unknown && may_have_gone_on);
 
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
@@ -193,7 +198,7 @@ impl Controller {
         let defects = [
             (is_empty, "is empty"),
             (replica.held.is_some(), "is held"),
-            (was_absent && history != History::Current, "has missed a failover"),
+            (has_missed_failover, "has missed a failover"),
             (replica.is_stale || (has_restarted && replica.is_lagging), "was away while the master ran"),
             (has_restarted && is_late, "was away at the end of the master's wait"),
             (has_restarted && may_be_late, "has restarted, and an earlier leader saw the master stop"),
@@ -222,6 +227,7 @@ impl Controller {
                 outdated: first_of(defects),
                 is_stale: is_stale && !is_forced && !is_successor,
                 may_be_current,
+                has_missed_failover,
                 was_lagging: replica.is_lagging,
                 priority,
                 link_down,

@@ -136,6 +136,12 @@ impl Info {
         self.applied_offset().min(self.offset)
     }
 
+    /// Whether it has had no link since it read its keys from a file without an offset, such as an append-only file.
+    pub(super) fn has_keys_without_offset(&self) -> bool {
+        let was_linked = self.upstream.as_ref().is_some_and(|upstream| upstream.link != Link::NeverUp);
+        self.has_keys() && !was_linked && self.applied_offset() <= 1
+    }
+
     pub(super) fn is_master(&self) -> bool {
         self.upstream.is_none()
     }

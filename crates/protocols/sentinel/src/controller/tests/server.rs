@@ -215,7 +215,7 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         master,
         link: if server.is_linked { Link::Up } else { down },
         is_syncing: server.copy_began.is_some_and(|time| now >= time + server.sync_delay),
-        offset,
+        offset: if server.backlog_start.is_some() { offset } else { 1 },
         priority: server.priority,
         is_writable: server.is_writable,
         is_hidden: false,

@@ -65,7 +65,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 49] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 53] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -143,6 +143,20 @@ const KNOWN_DEFECTS: [(&str, Outcome); 49] = [
     ),
     // While no leader watches, one replica copies an empty master. The other one is down, and keeps the data.
     ("none aof rdb: stop 2, kill 0, lose quorum, start 0, short wait, start 2, kill 0, regain quorum", KeptTheSame),
+    // The higher offset is that of an earlier history, or the other replica has none.
+    (
+        "rdb aof rdb: write, stop 0, long wait, lose quorum, kill 1, start 1, long wait, write, kill 1, start 0, regain quorum",
+        KeptTheSame,
+    ),
+    (
+        "rdb aof rdb: write, stop 0, long wait, lose quorum, kill 1, start 1, long wait, write, kill 1, stop 2, start 2, start 0",
+        KeptTheSame,
+    ),
+    (
+        "aof rdb rdb: write, stop 1, kill 0, start 0, long wait, kill 0, start 0, long wait, write, kill 0, new leader, start 1, long wait",
+        KeptMore,
+    ),
+    ("rdb aof aof: write, stop 0, long wait, write, write, kill 1, kill 2, start 2, start 0, long wait", KeptMore),
     // A new leader finds that the chosen replica is gone, and that the other one has started late.
     (
         "rdb rdb rdb scripts: stop 0, kill 2, short wait, short wait, kill 1, lose quorum, start 2, regain quorum, long wait, start 0",

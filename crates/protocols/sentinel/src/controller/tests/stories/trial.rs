@@ -1,6 +1,7 @@
 //! A trial: one story under Conclave and under the model of Sentinel, and the rules that judge it.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::mem::take;
 
@@ -54,14 +55,15 @@ pub(super) struct Trial {
     erased: Vec<u64>,
     /// The last master that both sides have named, or that Conclave has promoted without a loss.
     sound_master: usize,
-    /// The writes that this master lacked when it returned, after only Sentinel had replaced it. And those that no
-    /// running server had, while only Conclave's set had no master.
+    /// The writes that this master lacked when it returned, after only Sentinel had replaced it.
     lost_in_wait: Vec<u64>,
+    /// The writes that no running server had, from a time when only Conclave's set had no master until it had one again.
+    out_of_reach: Vec<u64>,
     /// The writes that a master has taken without a quorum, while it lacked earlier ones.
     diverged: Vec<u64>,
     /// The writes that the running master of both sides lacked, after a long wait or once Conclave had accepted it.
     lost_by_both: Vec<u64>,
-    /// The writes that a master lacked which Conclave had chosen while a running replica had no offset.
+    /// See [`Trial::lost_in_blind_choice`].
     lost_without_offset: Vec<u64>,
 }
 
@@ -78,6 +80,7 @@ impl Trial {
             erased: Vec::new(),
             sound_master: 0,
             lost_in_wait: Vec::new(),
+            out_of_reach: Vec::new(),
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
             lost_without_offset: Vec::new(),
@@ -92,11 +95,12 @@ impl Trial {
         let earlier = self.conclave.acknowledged.clone();
         let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
         let [own, other] = masters(self);
-        let is_choice_blind = self.is_choice_blind();
+        let running =
+            self.conclave.servers().iter().cloned().enumerate().filter(|(_, server)| !server.is_dead).collect();
         let ends_process_in_wait = self.waits_alone() && matches!(event, Event::Kill(_) | Event::Stop(_));
         self.conclave.take(event);
-        if is_choice_blind && self.conclave.coordinator.master() != own {
-            self.lost_without_offset.extend(self.conclave.lost());
+        if self.conclave.coordinator.master() != own {
+            self.lost_without_offset.extend(self.lost_in_blind_choice(&running));
         }
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
 
@@ -110,7 +114,10 @@ impl Trial {
 
         self.sentinel.take(event);
         if ends_process_in_wait || self.waits_alone() {
-            self.lost_in_wait.extend(self.conclave.out_of_reach());
+            self.out_of_reach = self.conclave.out_of_reach();
+        } else if self.conclave.master().is_none() {
+            let out_of_reach = self.conclave.out_of_reach();
+            self.out_of_reach.retain(|write| out_of_reach.contains(write));
         }
         self.align_roles();
         let [own, other] = masters(self);
@@ -125,13 +132,16 @@ impl Trial {
         }
     }
 
-    /// Whether two replicas run, and one of them has had no link since it loaded an append-only file.
-    fn is_choice_blind(&self) -> bool {
-        let master = self.conclave.coordinator.master();
-        let servers = self.conclave.servers().iter().enumerate();
-        let replicas: Vec<_> = servers.filter(|(index, server)| *index != master && !server.is_dead).collect();
-        let has_no_offset = |server: &Model| server.loaded == Loaded::AppendOnlyFile && server.backlog_start.is_none();
-        replicas.len() > 1 && replicas.iter().any(|(_, server)| has_no_offset(server))
+    /// The writes that Conclave's new master lacks, because it had an offset and their holders had none, or the other way round.
+    /// `running` has the servers before the choice, by index.
+    fn lost_in_blind_choice(&self, running: &BTreeMap<usize, Model>) -> Vec<u64> {
+        let Some(chosen) = running.get(&self.conclave.coordinator.master()) else { return Vec::new() };
+        let has_offset = |server: &Model| server.loaded != Loaded::AppendOnlyFile || server.backlog_start.is_some();
+        let is_hidden = |write: &u64| {
+            let mut holders = running.values().filter(|server| server.data.contains(write)).peekable();
+            holders.peek().is_some() && holders.all(|holder| has_offset(holder) != has_offset(chosen))
+        };
+        self.conclave.lost().into_iter().filter(is_hidden).collect()
     }
 
     /// Whether only Conclave's set has no master.
@@ -209,7 +219,8 @@ impl Trial {
         let lost = self.conclave.lost();
         let lost_by_sentinel = self.sentinel.lost();
         let erased = lost.iter().filter(|write| self.erased.contains(write)).count();
-        let unexcused = lost.iter().filter(|write| !self.lost_in_wait.contains(write)).count();
+        let is_lost_in_wait = |write: &u64| self.lost_in_wait.contains(write) || self.out_of_reach.contains(write);
+        let unexcused = lost.iter().filter(|write| !is_lost_in_wait(write)).count();
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
