@@ -58,6 +58,13 @@ impl Candidate<'_> {
             return false;
         }
 
+        // A replica that has not restarted has what the master last sent it. An outdated server needs more than an offset of
+        // another history to pass it: twice its keys, as after an empty start of the master.
+        let is_other_live = other.may_be_current && !other.has_restarted;
+        if self.outdated.is_some() && is_other_live && self.info.keys <= other.info.keys.saturating_mul(2) {
+            return false;
+        }
+
         // A master's offset can begin again after a restart. So an earlier history may have a higher one, and still lack writes.
         let is_earlier =
             (other.may_be_current && !self.may_be_current) || (self.has_missed_failover && !other.has_missed_failover);

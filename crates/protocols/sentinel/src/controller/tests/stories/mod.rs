@@ -29,7 +29,9 @@ use std::io::Write as _;
 
 use self::search::{PACE, Tally};
 use self::side::Pace;
-use self::trial::Outcome::{self, Diverged, KeptMore, KeptTheSame, LostByBoth, NoOffset, NotRepointed, WaitedInVain};
+use self::trial::Outcome::{
+    self, Diverged, Incomparable, KeptMore, KeptTheSame, LostByBoth, NotRepointed, WaitedInVain,
+};
 use self::trial::{Finding, Trial};
 
 fn number(name: &str, default: usize) -> usize {
@@ -65,7 +67,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 53] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 56] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -136,7 +138,7 @@ const KNOWN_DEFECTS: [(&str, Outcome); 53] = [
     ("rdb rdb rdb: stop 1, write, stop 2, kill 0, start 1, short wait, short wait, start 2, long wait", KeptTheSame),
     ("rdb rdb rdb: cut 1, write, stop 0, start 0, kill 0, stop 2, start 2, new leader, long wait", KeptTheSame),
     // The replica with the highest offset has a replication ID that no leader has seen.
-    ("rdb rdb rdb: cut 1, stop 0, lose quorum, start 0, write, stop 0, stop 2, start 2, regain quorum", KeptTheSame),
+    ("rdb rdb rdb: cut 1, lose quorum, stop 0, start 0, write, stop 0, stop 2, start 2, regain quorum", KeptTheSame),
     (
         "rdb none rdb ttls: kill 1, lose quorum, stop 0, start 1 older, start 0, stop 0, stop 2, start 2, regain quorum",
         KeptTheSame,
@@ -157,6 +159,15 @@ const KNOWN_DEFECTS: [(&str, Outcome); 53] = [
         KeptMore,
     ),
     ("rdb aof aof: write, stop 0, long wait, write, write, kill 1, kill 2, start 2, start 0, long wait", KeptMore),
+    // A late replica has the higher offset, because the master's offset has begun again.
+    (
+        "aof rdb rdb: kill 0, start 0, long wait, kill 0, start 0, long wait, write, kill 0, kill 1, short wait, new leader, short wait, start 1 older",
+        KeptTheSame,
+    ),
+    (
+        "aof rdb rdb: write, stop 1, lose quorum, kill 0, start 0, long wait, write, kill 0, regain quorum, short wait, new leader, short wait, start 1",
+        KeptTheSame,
+    ),
     // A new leader finds that the chosen replica is gone, and that the other one has started late.
     (
         "rdb rdb rdb scripts: stop 0, kill 2, short wait, short wait, kill 1, lose quorum, start 2, regain quorum, long wait, start 0",
@@ -168,11 +179,12 @@ const KNOWN_DEFECTS: [(&str, Outcome); 53] = [
         WaitedInVain,
     ),
     // One story for each further exception.
-    ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", NoOffset),
+    ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", Incomparable),
     (
         "aof none aof: kill 2, start 2, kill 0, new leader, kill 1, short wait, short wait, start 1 older, long wait, long wait",
-        NoOffset,
+        Incomparable,
     ),
+    ("rdb rdb rdb: cut 1, stop 0, lose quorum, start 0, write, stop 0, stop 2, start 2, regain quorum", Incomparable),
     ("rdb rdb rdb: stop 2, stop 1, kill 0, start 2 older, start 0, kill 0, start 1", LostByBoth),
     ("aof rdb rdb min-replicas: kill 0, kill 2, start 0 empty, start 2, write, stop 2, kill 1", KeptTheSame),
     ("none rdb none ttls: kill 0, new leader, stop 1, start 1, kill 2, long wait, start 2 older, kill 1", WaitedInVain),

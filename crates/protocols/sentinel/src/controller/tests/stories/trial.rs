@@ -1,7 +1,6 @@
 //! A trial: one story under Conclave and under the model of Sentinel, and the rules that judge it.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::mem::take;
 
@@ -39,8 +38,16 @@ pub(super) enum Outcome {
     /// Both sides had kept a master that lacked these writes, and nothing showed that. Sentinel got them back by a later failover,
     /// because it compares offsets of different histories.
     LostByBoth,
-    /// Conclave chose between a replica with an offset and one that had loaded an append-only file. Nothing showed which had more.
-    NoOffset,
+    /// Nothing showed which replica had more. One had loaded an append-only file. Or they had different histories after a run of
+    /// the master that no leader saw, and Conclave took the one that had not restarted.
+    Incomparable,
+}
+
+/// Conclave's servers before an event in which it may choose a master.
+struct Choice {
+    servers: Vec<Model>,
+    /// The row lacks the last replication ID of the master.
+    is_history_unseen: bool,
 }
 
 #[derive(Clone)]
@@ -63,8 +70,8 @@ pub(super) struct Trial {
     diverged: Vec<u64>,
     /// The writes that the running master of both sides lacked, after a long wait or once Conclave had accepted it.
     lost_by_both: Vec<u64>,
-    /// See [`Trial::lost_in_blind_choice`].
-    lost_without_offset: Vec<u64>,
+    /// See [`Trial::hidden_writes`].
+    hidden: Vec<u64>,
 }
 
 impl Trial {
@@ -83,7 +90,7 @@ impl Trial {
             out_of_reach: Vec::new(),
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
-            lost_without_offset: Vec::new(),
+            hidden: Vec::new(),
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -95,12 +102,12 @@ impl Trial {
         let earlier = self.conclave.acknowledged.clone();
         let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
         let [own, other] = masters(self);
-        let running =
-            self.conclave.servers().iter().cloned().enumerate().filter(|(_, server)| !server.is_dead).collect();
+        let is_history_unseen = self.conclave.servers()[own].history != self.conclave.coordinator.row.replication_id;
+        let before = Choice { servers: self.conclave.servers().to_vec(), is_history_unseen };
         let ends_process_in_wait = self.waits_alone() && matches!(event, Event::Kill(_) | Event::Stop(_));
         self.conclave.take(event);
         if self.conclave.coordinator.master() != own {
-            self.lost_without_offset.extend(self.lost_in_blind_choice(&running));
+            self.hidden.extend(self.hidden_writes(&before));
         }
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
 
@@ -132,14 +139,19 @@ impl Trial {
         }
     }
 
-    /// The writes that Conclave's new master lacks, because it had an offset and their holders had none, or the other way round.
-    /// `running` has the servers before the choice, by index.
-    fn lost_in_blind_choice(&self, running: &BTreeMap<usize, Model>) -> Vec<u64> {
-        let Some(chosen) = running.get(&self.conclave.coordinator.master()) else { return Vec::new() };
+    /// The writes that Conclave's new master lacks, and that only servers had whose offsets did not compare with its own.
+    /// `before` is the state before the choice.
+    fn hidden_writes(&self, before: &Choice) -> Vec<u64> {
+        let chosen = &before.servers[self.conclave.coordinator.master()];
         let has_offset = |server: &Model| server.loaded != Loaded::AppendOnlyFile || server.backlog_start.is_some();
+        let was_linked = chosen.link_lost_at.is_some();
+        let is_incomparable = |holder: &Model| {
+            has_offset(holder) != has_offset(chosen)
+                || (before.is_history_unseen && was_linked && holder.history != chosen.history)
+        };
         let is_hidden = |write: &u64| {
-            let mut holders = running.values().filter(|server| server.data.contains(write)).peekable();
-            holders.peek().is_some() && holders.all(|holder| has_offset(holder) != has_offset(chosen))
+            let mut holders = before.servers.iter().filter(|server| !server.is_dead && server.data.contains(write));
+            holders.clone().next().is_some() && holders.all(is_incomparable)
         };
         self.conclave.lost().into_iter().filter(is_hidden).collect()
     }
@@ -219,12 +231,13 @@ impl Trial {
         let lost = self.conclave.lost();
         let lost_by_sentinel = self.sentinel.lost();
         let erased = lost.iter().filter(|write| self.erased.contains(write)).count();
-        let is_lost_in_wait = |write: &u64| self.lost_in_wait.contains(write) || self.out_of_reach.contains(write);
-        let unexcused = lost.iter().filter(|write| !is_lost_in_wait(write)).count();
+        let is_lost_in_wait = |write: &u64| {
+            self.lost_in_wait.contains(write) || self.out_of_reach.contains(write) || lost_by_sentinel.contains(write)
+        };
         let is_lost_by_both = |write: &u64| self.lost_by_both.contains(write) || lost_by_sentinel.contains(write);
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
-        let is_lost_without_offset = |write: &u64| self.lost_without_offset.contains(write) || is_lost_by_both(write);
+        let is_hidden = |write: &u64| self.hidden.contains(write) || is_lost_by_both(write);
         let master = self.conclave.coordinator.master();
         let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
@@ -239,10 +252,10 @@ impl Trial {
             Ordering::Greater if self.sentinel.coordinator.repointed_alone.contains(&master) => {
                 Ok(Outcome::NotRepointed)
             }
-            Ordering::Greater if unexcused <= lost_by_sentinel.len() => Ok(Outcome::WaitedInVain),
+            Ordering::Greater if lost.iter().all(is_lost_in_wait) => Ok(Outcome::WaitedInVain),
             Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
-            Ordering::Greater if lost.iter().all(is_lost_without_offset) => Ok(Outcome::NoOffset),
+            Ordering::Greater if lost.iter().all(is_hidden) => Ok(Outcome::Incomparable),
             Ordering::Greater => Err(Finding::KeepsLess),
         }
     }
