@@ -48,9 +48,14 @@ impl Candidate<'_> {
 
     /// Whether it has a higher offset than `other`, and nothing shows that the two offsets do not compare.
     fn is_ahead_of(&self, other: &Candidate<'_>) -> bool {
-        let has_higher_offset = self.info.reached_offset() > other.info.reached_offset();
-        if self.info.replication_id == other.info.replication_id {
-            return has_higher_offset;
+        let other_offset = other.info.reached_offset();
+        if self.info.reached_offset() <= other_offset {
+            return false;
+        }
+
+        // The replication IDs prove that it has all writes of the other.
+        if self.info.offset_in(&other.info.replication_id).is_some_and(|offset| offset >= other_offset) {
+            return true;
         }
 
         // A server that has loaded an append-only file may have any data.
@@ -68,7 +73,7 @@ impl Candidate<'_> {
         // A master's offset can begin again after a restart. So an earlier history may have a higher one, and still lack writes.
         let is_earlier =
             (other.may_be_current && !self.may_be_current) || (self.has_missed_failover && !other.has_missed_failover);
-        has_higher_offset && !is_earlier
+        !is_earlier
     }
 
     /// The failover with this target.

@@ -67,7 +67,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 56] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 57] = [
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -137,6 +137,7 @@ const KNOWN_DEFECTS: [(&str, Outcome); 56] = [
     ("rdb rdb rdb: cut 1, write, kill 0, stop 2, new leader, start 2", KeptTheSame),
     ("rdb rdb rdb: stop 1, write, stop 2, kill 0, start 1, short wait, short wait, start 2, long wait", KeptTheSame),
     ("rdb rdb rdb: cut 1, write, stop 0, start 0, kill 0, stop 2, start 2, new leader, long wait", KeptTheSame),
+    ("rdb rdb rdb ttls min-replicas scripts: stop 0, start 0, kill 0, start 0, stop 1, kill 2, start 2", KeptTheSame),
     // The replica with the highest offset has a replication ID that no leader has seen.
     ("rdb rdb rdb: cut 1, lose quorum, stop 0, start 0, write, stop 0, stop 2, start 2, regain quorum", KeptTheSame),
     (
