@@ -50,7 +50,6 @@ pub mod nacos;
 pub mod process;
 pub mod proxy;
 pub mod redis;
-pub mod relay;
 pub mod rocketmq;
 pub mod s3;
 pub mod small_disk;

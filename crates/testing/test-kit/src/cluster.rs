@@ -11,7 +11,7 @@ use settings::Section;
 use tempfile::TempDir;
 
 use crate::patience::patient_keys;
-use crate::{Member, PATIENT_TIMEOUT, free_address, wait_for_status};
+use crate::{Member, PATIENT_TIMEOUT, Relay, free_address, wait_for_status};
 
 /// Half of [`STEADY`](crate::STEADY), because each test waits that long for its first leader.
 const STEADY: Timing = Timing {
@@ -139,6 +139,15 @@ impl Cluster {
             client.remove(protocol);
             client.extend(address.map(|address| (protocol.to_owned(), address.to_owned())));
         }
+    }
+
+    /// Puts a relay before the peer port of the member at `place`. It carries all messages to that member.
+    #[must_use]
+    pub fn relay(&mut self, place: usize, delay: Duration) -> Relay {
+        let port = free_address();
+        let options = &mut self.plans[place].options;
+        options.listen_peer = Some(port.clone());
+        Relay::delaying(&options.members[place].peer, port, delay).expect("the peer address is free")
     }
 
     /// Replaces the protocols of all members.

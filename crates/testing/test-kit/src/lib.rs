@@ -18,6 +18,7 @@ mod patience;
 mod ports;
 mod process;
 mod random;
+mod relay;
 mod wait;
 
 #[cfg(feature = "cluster")]
@@ -34,4 +35,5 @@ pub use patience::{PATIENT, PATIENT_TIMEOUT, STEADY, with_patience};
 pub use ports::{free_address, occupy};
 pub use process::{MemberProcess, http_request};
 pub use random::Random;
+pub use relay::Relay;
 pub use wait::{Outcome, WAIT_TIMEOUT, Wait, eventually, wait_until};

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use conclave_e2e::admin;
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::nacos::http::Client;
-use conclave_e2e::relay::Relay;
 use serde_json::{Value, json};
+use test_kit::Relay;
 use test_kit::{free_address, wait_until};
 
 use crate::backups::refused;

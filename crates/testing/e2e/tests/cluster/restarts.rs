@@ -7,10 +7,10 @@ use std::process::Command;
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::process::{run, send};
-use conclave_e2e::relay::Relay;
 use conclave_e2e::{WAIT_TIMEOUT, admin, free_addresses};
 use rustix::process::Signal;
 use serde_json::Value;
+use test_kit::Relay;
 
 use crate::storage::{conclave, text, wait_for_same_state, wait_for_words, well};
 

@@ -4,8 +4,8 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use conclave_e2e::relay::Relay;
 use conclave_e2e::statistics::median;
+use test_kit::Relay;
 
 use super::lines::VALUE;
 

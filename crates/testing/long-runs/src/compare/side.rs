@@ -8,10 +8,10 @@ use anyhow::{bail, ensure};
 use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::resident_bytes;
-use conclave_e2e::relay::Relay;
 use conclave_e2e::zookeeper::server::{Purpose, classes};
 use conclave_e2e::zookeeper::servers::Servers;
 use test_kit::MemberProcess;
+use test_kit::Relay;
 
 use super::etcd::endpoint::{Endpoint, Logins};
 use super::etcd::peers::Peers;

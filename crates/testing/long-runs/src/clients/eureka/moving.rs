@@ -13,8 +13,8 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::eureka::server::{PROMPT, STANDALONE};
 use conclave_e2e::eureka::source;
 use conclave_e2e::process::{Process, output_of, run};
-use conclave_e2e::relay::Relay;
 use conclave_e2e::{binary, free_addresses};
+use test_kit::Relay;
 use test_kit::Wait;
 
 use super::server::{PASSWORD, USER};

@@ -11,10 +11,10 @@ use conclave_e2e::ensemble::Ensemble;
 use conclave_e2e::nacos::rnacos::Rnacos;
 use conclave_e2e::nacos::{free_addresses_of_a_server, grpc_address};
 use conclave_e2e::process::{output_of, run, run_within};
-use conclave_e2e::relay::Relay;
 use conclave_e2e::{binary, free_addresses};
 use serde_json::Value;
 use tempfile::TempDir;
+use test_kit::Relay;
 
 use self::ring::{Fault, PASSWORD, Programs, Publisher, Ring, service};
 use crate::command_line::say;

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use conclave_e2e::free_addresses;
 use conclave_e2e::process::Process;
-use conclave_e2e::relay::Relay;
+use test_kit::Relay;
 
 use super::endpoint::{Endpoint, Logins};
 use super::setup::until_serving;

@@ -1,7 +1,8 @@
-//! TCP relay on this machine. It can delay all bytes, cut its connections, change its target, and hold answers back.
+//! TCP relay on this machine. It can delay all bytes, cut its connections, change its target, hold answers back, and lose all bytes.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{sleep, spawn};
@@ -27,6 +28,7 @@ struct Connections {
     open: Vec<TcpStream>,
     /// New connections carry nothing back yet.
     holds_answers: bool,
+    is_silent: Arc<AtomicBool>,
 }
 
 impl Connections {
@@ -79,6 +81,11 @@ impl Relay {
         connections.cut();
     }
 
+    /// Loses all further bytes, and keeps the connections open.
+    pub fn fall_silent(&self) {
+        self.lock().is_silent.store(true, Ordering::Relaxed);
+    }
+
     /// Lets the answers through.
     pub fn release_answers(&self) {
         self.lock().holds_answers = false;
@@ -95,13 +102,15 @@ impl Relay {
         let back_from = target.try_clone()?;
         let back_to = dialler.try_clone()?;
         connections.open.push(dialler.try_clone()?);
-        spawn(move || pass(&dialler, &target, delay));
+        let is_silent = Arc::clone(&connections.is_silent);
+        spawn(move || pass(&dialler, &target, delay, &is_silent));
+        let is_silent = Arc::clone(&connections.is_silent);
         let shared = Arc::clone(&self.shared);
         spawn(move || {
             let (connections, released) = &*shared;
             let connections = connections.lock().unwrap_or_else(PoisonError::into_inner);
             drop(released.wait_while(connections, |connections| connections.holds_answers));
-            pass(&back_from, &back_to, delay);
+            pass(&back_from, &back_to, delay, &is_silent);
         });
         Ok(())
     }
@@ -112,14 +121,31 @@ impl Relay {
 }
 
 /// Copies until one end is closed, and closes the other.
-fn pass(mut from: &TcpStream, mut to: &TcpStream, delay: Duration) {
+fn pass(mut from: &TcpStream, to: &TcpStream, delay: Duration, is_silent: &AtomicBool) {
+    let mut link = Link { to, is_silent };
     // An error is the end of the connection as well.
-    let _ = if delay.is_zero() { io::copy(&mut from, &mut to).map(drop) } else { copy_later(from, to, delay) };
+    let _ = if delay.is_zero() { io::copy(&mut from, &mut link).map(drop) } else { copy_later(from, link, delay) };
     let _ = to.shutdown(Shutdown::Both);
 }
 
+/// The way to one end of a connection.
+struct Link<'a> {
+    to: &'a TcpStream,
+    is_silent: &'a AtomicBool,
+}
+
+impl Write for Link<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.is_silent.load(Ordering::Relaxed) { Ok(bytes.len()) } else { self.to.write(bytes) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
 /// Writes each read `delay` later. A second thread reads on meanwhile, so the delay does not limit the throughput.
-fn copy_later(from: &TcpStream, mut to: &TcpStream, delay: Duration) -> io::Result<()> {
+fn copy_later(from: &TcpStream, mut to: Link<'_>, delay: Duration) -> io::Result<()> {
     let mut from = from.try_clone()?;
     let (delayed, reads) = sync_channel(DELAYED_READS);
     spawn(move || {
