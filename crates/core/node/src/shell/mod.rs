@@ -2,6 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | `hand_over` | passes the leadership on before a stop |
 //! | `event_loop` | runs the member's turns, and carries out their effects |
 //! | `recovery` | reads and repairs the data folder at the start |
 //! | `scrub` | rereads the files in the background, to find corruption |
@@ -15,6 +16,7 @@
 
 mod data_folder;
 mod event_loop;
+mod hand_over;
 mod log;
 mod peers;
 mod recovery;
@@ -28,7 +30,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
@@ -67,16 +69,10 @@ pub use self::system::usage::resident_bytes;
 use self::system::{threads, usage};
 use crate::handle::Shared;
 use crate::inbox::Inbox;
-use crate::{BoundPort, Handle, MemberRole, Options, Protocol, Status, View};
+use crate::{BoundPort, Handle, Options, Protocol, View};
 use crate::{diary, random};
 use member::release::{NEWEST_VERSION, Release};
 use member::{Event, Member, Published};
-
-/// How long a stopping leader waits for another to take over.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The time after which it tries again, in case its successor has failed.
-const RESIGN_EVERY: Duration = Duration::from_millis(100);
 
 /// How long a stopping member tries to replace its missing files.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -316,22 +312,9 @@ impl Running {
         self.threads.insert(0, thread);
     }
 
-    /// Transfers this member's leadership, and waits for the successor.
+    /// Transfers this member's leadership, and waits until no peer sends it requests any more.
     pub async fn hand_over(&self) {
-        let mut status = self.handle.status_changes();
-        let could_hand_over = |now: &Arc<Status>| {
-            let successor = now.members.iter().any(|member| member.id != now.id && member.voter && member.connected);
-            now.role == MemberRole::Leader && successor
-        };
-        // Wait until another member leads, or no successor is connected. The stop continues after a timeout too.
-        let began = Instant::now();
-        while could_hand_over(&status.borrow_and_update().clone()) && began.elapsed() < HAND_OVER_TIMEOUT {
-            self.shared.inbox.post(Event::Resign);
-            let ended = timeout(RESIGN_EVERY, status.wait_for(|status| !could_hand_over(status))).await;
-            if ended.is_ok() {
-                return;
-            }
-        }
+        hand_over::hand_over(&self.handle).await;
     }
 
     /// Stops the member: transfers its leadership, replaces missing files, fails the waiting requests, and joins its threads.

@@ -4,4 +4,5 @@
 mod corruption;
 mod cutoff;
 mod encryption;
+mod hand_over;
 mod names;
