@@ -100,6 +100,15 @@ pub enum MaybeTls {
 }
 
 impl MaybeTls {
+    /// The socket below any encryption.
+    #[must_use]
+    pub fn socket(&self) -> &TcpStream {
+        match self {
+            MaybeTls::Plain(socket) => socket,
+            MaybeTls::Encrypted(stream) => stream.get_ref().0,
+        }
+    }
+
     /// The other end by its certificate; `None` if it showed none.
     #[must_use]
     pub fn peer(&self) -> Option<Peer> {

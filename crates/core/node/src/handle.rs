@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -77,6 +77,9 @@ pub(crate) struct Shared {
     pub(crate) started: Instant,
     /// Until when this member may act as leader, in nanoseconds since `started`.
     pub(crate) confirmed_until: AtomicU64,
+    /// When a leader last provably heard this member, in nanoseconds since `started`.
+    pub(crate) heard_at: AtomicU64,
+    heartbeat: Duration,
     pub(crate) memory: Arc<Memory>,
     pub(crate) slow_readers: Mutex<SlowReaders>,
     pub(crate) questions: Arc<Questions>,
@@ -87,7 +90,14 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(inbox: Inbox, view: View, status: Status, limits: Limits, diary: DiaryStore) -> Arc<Shared> {
+    pub(crate) fn new(
+        inbox: Inbox,
+        view: View,
+        status: Status,
+        limits: Limits,
+        heartbeat: Duration,
+        diary: DiaryStore,
+    ) -> Arc<Shared> {
         let hub = Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8);
         let hub = Arc::new(if limits.memory_bytes.is_some() { hub.with_half_limit() } else { hub });
         Arc::new(Shared {
@@ -105,6 +115,8 @@ impl Shared {
             caught_up: AtomicBool::new(false),
             started: Instant::now(),
             confirmed_until: AtomicU64::new(0),
+            heard_at: AtomicU64::new(0),
+            heartbeat,
             memory: Memory::for_protocols(
                 limits.client_memory_bytes,
                 limits.served_protocols,
@@ -253,6 +265,15 @@ impl Handle {
     #[must_use]
     pub fn is_confirmed_leader(&self) -> bool {
         self.shared.started.elapsed().as_nanos() < self.shared.confirmed_until.load(Ordering::Acquire).into()
+    }
+
+    /// The time since a leader last provably heard this member's [keepalives](Handle::touch). `None` while that proof is
+    /// as recent as a working link allows: within 400 ms and four heartbeats.
+    #[must_use]
+    pub fn unheard_for(&self) -> Option<Duration> {
+        let heard_at = Duration::from_nanos(self.shared.heard_at.load(Ordering::Acquire));
+        let age = self.shared.started.elapsed().saturating_sub(heard_at);
+        (age >= Duration::from_millis(400) + 4 * self.shared.heartbeat).then_some(age)
     }
 
     /// The newest committed state this member has applied. Not a linearizable read: see [`Handle::barrier`]. After a
@@ -513,7 +534,7 @@ impl Handle {
         let (completion, receiver) = oneshot::channel();
         let stopwatch = self.meter.as_ref().map(|meter| Stopwatch::start(meter, "read index", false));
         let posted = self.shared.inbox.post_read(completion, Class::of(self.share.protocol(), false));
-        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch)
+        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch, None)
     }
 
     /// Queues a request that counts as `weight` bytes in the inbox. `convert` makes the result from the member's reply.
@@ -537,6 +558,7 @@ impl Handle {
         });
         let posted = QueuedEvent { event, completion: Some((tag, completion)), weight, class };
         let posted = self.shared.inbox.post_request(posted);
-        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch)
+        let abandonable = Some((Arc::clone(&self.shared), tag));
+        Pending::posted(posted.map(|()| receiver), convert, self.cutoff.clone(), stopwatch, abandonable)
     }
 }

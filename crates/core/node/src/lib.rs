@@ -9,6 +9,7 @@
 
 mod activity;
 mod cutoff;
+mod departure;
 mod diary;
 mod handle;
 mod hub;

@@ -5,11 +5,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use member::Answer;
+use member::{Answer, Event, RequestTag};
 use tokio::sync::oneshot;
 
 use crate::activity::{Operation, Progress, Stopwatch};
 use crate::cutoff::{Cutoff, last_view};
+use crate::handle::Shared;
 use crate::{Failure, Reason, View};
 
 /// An answer with the state to read it from.
@@ -20,7 +21,10 @@ type Completed = (Answered, Option<Box<Progress>>);
 
 pub(crate) type Completion = oneshot::Sender<Completed>;
 
-/// The future of a reply. Dropping it does not cancel the request.
+/// The future of a reply.
+///
+/// Dropping it *abandons* a write: the member drops the write if it waits for a leader, or would be repeated. A first
+/// attempt under a working leader still runs. A request that must outlive its client needs a task that keeps this future.
 pub struct Pending<T> {
     state: PendingState,
     convert: fn(Answer, Arc<View>) -> T,
@@ -28,6 +32,8 @@ pub struct Pending<T> {
     cutoff: Option<Arc<Cutoff>>,
     /// Times a client's request. `None` for internal requests.
     stopwatch: Option<Box<Stopwatch>>,
+    /// The member and the tag of a request that can still be abandoned.
+    abandonable: Option<(Arc<Shared>, RequestTag)>,
     is_answered: bool,
 }
 
@@ -43,10 +49,12 @@ impl<T> Pending<T> {
         convert: fn(Answer, Arc<View>) -> T,
         cutoff: Option<Arc<Cutoff>>,
         stopwatch: Option<Box<Stopwatch>>,
+        abandonable: Option<(Arc<Shared>, RequestTag)>,
     ) -> Pending<T> {
         match posted {
             Ok(receiver) => {
-                Pending { state: PendingState::Waiting(receiver), convert, cutoff, stopwatch, is_answered: false }
+                let state = PendingState::Waiting(receiver);
+                Pending { state, convert, cutoff, stopwatch, abandonable, is_answered: false }
             }
             Err(failure) => {
                 if let Some(stopwatch) = stopwatch {
@@ -65,12 +73,19 @@ impl<T> Pending<T> {
             convert,
             cutoff: None,
             stopwatch: None,
+            abandonable: None,
             is_answered: false,
         }
     }
 
     pub(crate) fn is_refused(&self) -> bool {
         matches!(self.state, PendingState::Failed(_))
+    }
+
+    fn abandon(&mut self) {
+        if let Some((shared, tag)) = self.abandonable.take() {
+            shared.inbox.post(Event::Abandon { tag });
+        }
     }
 
     /// Names the request for the list of slow requests.
@@ -94,7 +109,11 @@ impl<T> Future for Pending<T> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         const STOPPING: Failure = Failure::Unknown(Reason::Stopping);
-        let Pending { state, convert, cutoff, stopwatch, is_answered } = &mut *self;
+        if self.stopwatch.as_ref().is_some_and(|stopwatch| stopwatch.has_client_left()) {
+            self.abandon();
+        }
+
+        let Pending { state, convert, cutoff, stopwatch, is_answered, .. } = &mut *self;
         let (answered, progress) = match state {
             PendingState::Failed(failure) => (Err(failure.take().unwrap_or(STOPPING)), None),
             // The channel is closed if the event loop has ended without a reply.
@@ -116,9 +135,11 @@ impl<T> Future for Pending<T> {
 
 impl<T> Drop for Pending<T> {
     fn drop(&mut self) {
-        if !self.is_answered
-            && let Some(stopwatch) = &self.stopwatch
-        {
+        if self.is_answered {
+            return;
+        }
+        self.abandon();
+        if let Some(stopwatch) = &self.stopwatch {
             stopwatch.cancel();
         }
     }

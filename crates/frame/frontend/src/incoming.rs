@@ -12,9 +12,9 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures_core::Stream;
-use node::{LogThrottle, Meter};
+use node::{Handle, LogThrottle, Meter};
 use tls::{Acceptor, MaybeTls};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -30,6 +30,9 @@ const HANDSHAKES: usize = 1024;
 
 /// The pause after the system refuses to hand over a connection, for instance for want of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often a connection with unread requests is checked for its end, while one of its requests waits.
+const CLOSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Whether the connections of a port are encrypted.
 #[derive(Clone, Debug, Default)]
@@ -103,6 +106,24 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Waits for the answer to a request, and [tells `member`](Handle::note_client_left) if the client leaves meanwhile.
+    pub async fn watch_during<F: Future>(&self, mut answered: Pin<&mut F>, member: &Handle) -> F::Output {
+        tokio::select! {
+            biased;
+            answer = &mut answered => return answer,
+            () = self.until_closed() => member.note_client_left(),
+        }
+        answered.await
+    }
+
+    /// Resolves once the client has closed its side, also behind requests that are not read yet.
+    async fn until_closed(&self) {
+        while self.wire.socket().ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed()) {
+            // Unread bytes keep the socket ready, so no event tells of a later close.
+            sleep(CLOSE_CHECK_INTERVAL).await;
+        }
+    }
+
     fn metered(&mut self) -> Metered<'_, &mut MaybeTls> {
         Metered { wire: &mut self.wire, meter: &self.meter }
     }

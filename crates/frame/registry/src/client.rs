@@ -35,7 +35,7 @@ pub enum Error {
     Failed(#[from] Failure),
 }
 
-/// Hands a change to the leader. It is queued before this returns, and dropping the future does not take it back.
+/// Hands a change to the leader. It is queued before this returns. Dropping the future [abandons](node::Pending) it.
 ///
 /// # Errors
 /// The future resolves to the leader's refusal or to the member's failure.

@@ -6,6 +6,7 @@ mod audit;
 mod browser;
 mod connection;
 mod failover;
+mod giving_up;
 mod member;
 #[path = "../../../src/protocols.rs"]
 #[allow(dead_code, reason = "the tests need only the list")]

@@ -200,7 +200,7 @@ pub async fn start_with(
     let view = View { state, index, term, members };
     let (diary_store, diary_sender, diary_commands) = diary::open(&options.data);
     let inbox = Inbox::new(limits).map_err(StartError::EventLoop)?;
-    let shared = Shared::new(inbox, view, member.status(), limits, diary_store.clone());
+    let shared = Shared::new(inbox, view, member.status(), limits, options.timing.heartbeat, diary_store.clone());
     let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });

@@ -83,6 +83,9 @@ impl<S: Service> Link<'_, S> {
                 if is_stopping(&options.shutdown) {
                     return Err(End::Stopping);
                 }
+                if !self.client.member.may_serve_next_request() {
+                    return Err(End::Finished);
+                }
                 // A client that sends many commands at once lets other connections run.
                 tokio::task::consume_budget().await;
             }
@@ -196,12 +199,7 @@ impl<S: Service> Link<'_, S> {
             let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
             match poll_once(answered.as_mut()).await {
                 Some(answer) => answer,
-                None => {
-                    // Both at once, so that a client that does not read keeps no lock of the service.
-                    let (answer, flushed) = tokio::join!(answered, self.output.flush());
-                    flushed?;
-                    answer
-                }
+                None => self.output.flush_during(answered, &self.client.member).await?,
             }
         };
         if S::database(&self.session) != database {

@@ -1,9 +1,10 @@
 //! The socket of a connection with its unsent replies. Knows no command.
 
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use frontend::{Connection, FramedConnection};
-use node::{Charge, Share};
+use node::{Charge, Handle, Share};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -53,6 +54,26 @@ impl<'a> Output<'a> {
     /// Sends all replies. Bytes that the system does not take at once are charged.
     pub(super) async fn flush(&mut self) -> Result<(), End> {
         self.send(None).await
+    }
+
+    /// Sends all replies, and waits for the next one. `member` learns if the client leaves meanwhile.
+    pub(super) async fn flush_during<F: Future>(
+        &mut self,
+        mut answered: Pin<&mut F>,
+        member: &Handle,
+    ) -> Result<F::Output, End> {
+        // Both at once, so that a client that does not read keeps no lock of the service.
+        let flushed = {
+            let mut flush = pin!(self.flush());
+            tokio::select! {
+                biased;
+                flushed = &mut flush => flushed,
+                answer = &mut answered => return flush.await.map(|()| answer),
+            }
+        };
+
+        let answer = self.framed.connection.watch_during(answered, member).await;
+        flushed.map(|()| answer)
     }
 
     async fn send(&mut self, reserved: Option<Charge>) -> Result<(), End> {

@@ -52,7 +52,8 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
         caller.principal = format!("User:{user}");
     }
     meter.note_user(&caller.principal);
-    loop {
+    let member = caller.member.clone();
+    while member.may_serve_next_request() {
         let received = tokio::select! {
             received = transport.receive(|key| limit(&shared.settings, key)) => received?,
             () = wait_for_shutdown(shutdown.clone()) => None,
@@ -78,14 +79,15 @@ async fn serve_until_closed(shared: &Arc<Shared>, connection: Connection, shutdo
                     is_closed = transport.is_closed() => if is_closed? { None } else { answered.await },
                 }
             } else {
-                // The leader holds the request also if the client leaves, so its memory stays charged.
-                answered.await
+                // The leader may hold the request also if the client leaves, so its memory stays charged.
+                transport.connection().watch_during(answered, &member).await
             }
         };
         let Some((header, body)) = answered else { return Ok(()) };
         held.keep_answer(header.len() + body.len());
         transport.send(bytes::Buf::chain(header, body)).await?;
     }
+    Ok(())
 }
 
 fn limit(settings: &Settings, key: Option<ApiKey>) -> Limit {

@@ -41,6 +41,10 @@ impl Transport {
         Transport { client: connection.client, socket: BufReader::new(connection), share, time_limit }
     }
 
+    pub(super) fn connection(&self) -> &Connection {
+        self.socket.get_ref()
+    }
+
     /// Whether the client has closed the connection, once it has or has begun another request. It can be cancelled.
     pub(super) async fn is_closed(&mut self) -> io::Result<bool> {
         Ok(self.socket.fill_buf().await?.is_empty())

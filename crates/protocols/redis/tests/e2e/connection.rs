@@ -2,7 +2,9 @@
 
 use frontend::view::Page;
 use resp::{Value, write_command};
-use test_kit::Authority;
+use test_kit::{Authority, patient_limits, within};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 use crate::client::Client;
 use crate::eventually;
@@ -141,4 +143,29 @@ async fn two_keys_turn_tls_on() {
     assert_eq!(client.ask(&["SET", "a", &large, "NX"]).await, Value::ok());
     assert_eq!(client.ask(&["GET", "a"]).await, Value::bulk(large));
     member.stop().await;
+}
+
+#[tokio::test]
+async fn a_pipeline_outlives_its_client_under_a_working_leader_and_ends_with_it_without_one() {
+    let [member, other] = Member::ensemble(&[], patient_limits()).await;
+    let mut working = TcpStream::connect(member.address(0)).await.unwrap();
+    let mut leaderless = TcpStream::connect(member.address(0)).await.unwrap();
+    // This is more than the member reads ahead.
+    let pipeline = format!("INCR count\r\nSET key {}\r\n", "x".repeat(1000)).repeat(20);
+    let replies = async |socket: &mut TcpStream| {
+        socket.write_all(pipeline.as_bytes()).await.unwrap();
+        socket.shutdown().await.unwrap();
+        let mut replies = String::new();
+        within(socket.read_to_string(&mut replies)).await.unwrap();
+        replies
+    };
+    let answered = replies(&mut working).await;
+    assert!(answered.ends_with(":20\r\n+OK\r\n"), "{answered}");
+
+    let other = other.stop().await;
+    member.until_alone().await;
+    assert_eq!(replies(&mut leaderless).await, "-TRYAGAIN not applied: no leader\r\n");
+
+    let _other = other.start().await;
+    assert_eq!(member.client().await.shown("INCR count").await, "21");
 }

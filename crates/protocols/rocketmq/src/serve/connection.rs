@@ -89,7 +89,7 @@ struct ConnectionState {
     /// It is dropped after the connection, so the socket and the permit are free before a probe begins.
     brokers: ConnectedBrokers,
     output: BytesMut,
-    waiting: JoinSet<Answered>,
+    waiting: JoinSet<Result<Answered, JoinError>>,
 }
 
 impl ConnectionState {
@@ -119,7 +119,7 @@ impl ConnectionState {
                     }
                     leave_at = None;
                 }
-                Some(answered) = self.waiting.join_next() => self.put_answered(answered?).await?,
+                Some(answered) = self.waiting.join_next() => self.put_answered(answered??).await?,
                 () = sleep_until(wake_at) => if wake_at == idle_at { return Ok(()) },
                 () = wait_for_shutdown(client.shared.stopping.clone()) => break,
             }
@@ -167,11 +167,18 @@ impl ConnectionState {
                 match charge.map_or_else(|| share.try_reserve(WAITING_BYTES.max(2 * length)), Ok) {
                     Ok(request) => {
                         let client = Arc::clone(&self.client);
-                        self.waiting.spawn(async move {
+                        let answered = async move {
                             let (answer, charge) = later.answer(request).await;
                             client.note_answer(&answer);
-                            is_answered.then_some((opaque, answer, charge))
-                        });
+                            (opaque, answer, charge)
+                        };
+                        if is_answered {
+                            self.waiting.spawn(async { Ok(Some(answered.await)) });
+                        } else {
+                            // The client of a one-way request may close at once, so its task outlives the connection.
+                            let task = tokio::spawn(async { drop(answered.await) });
+                            self.waiting.spawn(async { task.await.map(|()| None) });
+                        }
                         return Ok(());
                     }
                     Err(_) => self.client.out_of_memory(),
@@ -219,7 +226,7 @@ impl ConnectionState {
     /// The member stops: requests under way are answered.
     async fn finish(&mut self) -> Result<(), End> {
         while let Some(answered) = self.waiting.join_next().await {
-            self.put_answered(answered?).await?;
+            self.put_answered(answered??).await?;
         }
         self.write(Bytes::new(), false).await
     }

@@ -1,12 +1,14 @@
 //! Registrations and routes on running members, with what brokers and clients of several versions send.
 
+use conclave_rocketmq::FRONT_END;
 use serde_json::{Value, json};
+use test_kit::Cluster;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::ensemble::{Ensemble, TEST_TIMEOUT, wait_until};
-use super::{Client, Response};
+use super::{Client, Response, frame};
 
 /// A broker of these tests is an address and the fields of its requests. Its port accepts connections and answers nothing.
 struct Broker {
@@ -314,4 +316,23 @@ async fn brokers_learn_the_order_of_queues_unless_that_is_off_and_old_ones_get_n
         assert_eq!(old.register(&mut client).await.body, expected);
         ensemble.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_one_way_request_waits_for_a_leader_although_its_client_has_closed() {
+    const ONE_WAY: i32 = 2;
+    let [member, other] = Cluster::of(2).serving(&FRONT_END, &[]).start_array().await;
+    let mut client = Client::of(&member.address(0)).await;
+    let other = other.stop().await;
+    member.until_alone().await;
+
+    let fields = json!({"namespace": "n", "key": "k", "value": "v"});
+    client.send(&frame(100, ONE_WAY, &fields, b"")).await;
+    client.stream.shutdown().await.unwrap();
+    assert_eq!(client.hear().await, None);
+
+    let _other = other.start().await;
+    member.until_ready().await;
+    let is_stored = async || Client::of(&member.address(0)).await.ask(101, fields.clone(), Value::Null).await.code == 0;
+    wait_until("the value", is_stored).await;
 }

@@ -8,7 +8,7 @@ use node::{Handle, MemberRole, NodeId, Status};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::shared::Shared;
+use super::shared::{ClientInfo, Shared};
 use super::sleep_until;
 
 /// An election takes less than this, unless there is no majority. A client that comes meanwhile waits, for at the other
@@ -62,7 +62,8 @@ pub(super) async fn close_when_leaderless(shared: &Shared) {
             }
             () = sleep_until(deadline.filter(|_| !shared.is_read_only()).map(|_| next_check)) => {
                 next_check = Instant::now() + SESSION_CHECK_INTERVAL;
-                close_endangered_sessions(shared, leaderless_since.map_or(Duration::ZERO, |since| since.elapsed()));
+                let leaderless = leaderless_since.map_or(Duration::ZERO, |since| since.elapsed());
+                close_endangered_sessions(shared, |_, timeout| leaderless >= timeout / SESSION_PARTS);
             }
             () = sleep_until(deadline.filter(|_| !shared.is_read_only())) => {
                 info!("no leader for {:?}: all connections closed, so that clients try other members", shared.options.disconnect_timeout());
@@ -75,11 +76,30 @@ pub(super) async fn close_when_leaderless(shared: &Shared) {
     }
 }
 
-fn close_endangered_sessions(shared: &Shared, leaderless: Duration) {
+/// Closes each connection half its session timeout after the last proof that the leader hears this member.
+///
+/// This member answers pings itself, and can need more than a session timeout to notice that it has no leader. The leader
+/// counts from the last ping that reached it, which may be a third of the timeout older than the proof.
+pub(super) async fn close_when_unheard(shared: &Shared) {
+    loop {
+        tokio::time::sleep(SESSION_CHECK_INTERVAL).await;
+        if let Some(unheard) = shared.handle.unheard_for()
+            && !shared.is_read_only()
+        {
+            // The leader has heard of each session when its connection began.
+            close_endangered_sessions(shared, |client, timeout| {
+                unheard.min(client.meter.opened.elapsed()) >= timeout / 2
+            });
+        }
+    }
+}
+
+/// `is_endangered` gets each connection that has a session, and the session's timeout.
+fn close_endangered_sessions(shared: &Shared, is_endangered: impl Fn(&ClientInfo, Duration) -> bool) {
     for (_, client) in shared.clients_from(0) {
         // The timeout is zero until the connection has a session.
         let timeout = Duration::from_millis(client.timeout.load(Ordering::Relaxed));
-        if !timeout.is_zero() && leaderless >= timeout / SESSION_PARTS {
+        if !timeout.is_zero() && is_endangered(&client, timeout) {
             client.send_away.notify_one();
         }
     }

@@ -110,6 +110,7 @@ impl ZooKeeperService {
                 member_status::track_leaderless(&shared),
                 member_status::note_learners(&shared),
                 member_status::close_when_leaderless(&shared),
+                member_status::close_when_unheard(&shared),
             );
         };
         tokio::select! {

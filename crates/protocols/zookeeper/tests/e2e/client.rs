@@ -128,7 +128,7 @@ impl Member {
     }
 }
 
-fn cluster(members: usize) -> Cluster {
+pub(crate) fn cluster(members: usize) -> Cluster {
     Cluster::of(members).protocols(&[Arc::new(ZooKeeper::default())])
 }
 

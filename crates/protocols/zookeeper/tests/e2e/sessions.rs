@@ -3,10 +3,13 @@
 use std::time::{Duration, Instant};
 
 use conclave_zookeeper::ZooKeeperOptions;
-use test_kit::patient_limits;
+use node::MembershipChange;
+use test_kit::{Relay, patient_limits};
+use tokio::io::AsyncWriteExt as _;
 
 use crate::client::{
-    CLOSE, CREATE, Client, EPHEMERAL, EXISTS, Member, PING, connect_request, create, patient_options, with_watch,
+    CLOSE, CREATE, Client, EPHEMERAL, EXISTS, Member, PERSISTENT, PING, buffer, cluster, connect_request, create,
+    patient_options, with_watch,
 };
 
 #[tokio::test]
@@ -42,6 +45,61 @@ async fn without_a_leader_the_session_timeout_decides_when_a_connection_closes()
     other.stop().await;
     assert_eq!(short.next().await, None);
     assert_eq!(long.call(EXISTS, &with_watch("/", false)).await.code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_the_leader_does_not_hear_closes_a_connection_before_its_session_ends() {
+    // The second member is a learner, so the voter keeps its quorum when both relays fall silent.
+    let mut plans = cluster(2);
+    let relays = [0, 1].map(|place| plans.relay(place, Duration::ZERO));
+    let [mut voter, mut learner] = plans.plans.try_into().ok().unwrap();
+    let member = voter.options.members.pop().unwrap();
+    learner.options.join = true;
+    let voter = voter.start().await;
+    voter.until_ready().await;
+    voter.handle().change_members(MembershipChange::Add { member, learner: true }).await.unwrap().unwrap();
+    let learner = learner.start().await;
+    learner.until_ready().await;
+
+    let options = ZooKeeperOptions { tick: Duration::from_secs(1), ..patient_options() };
+    let unheard = Member::serve(learner, options.clone()).await;
+    let leader = Member::serve(voter, options).await;
+    let mut waiter = leader.client().await;
+    let mut holder = unheard.client_for(2000).await;
+    assert_eq!(holder.call(CREATE, &create("/lock", EPHEMERAL)).await.code, 0);
+
+    relays.iter().for_each(Relay::fall_silent);
+    loop {
+        let is_held = waiter.call(EXISTS, &with_watch("/lock", false)).await.code == 0;
+        let ping = [(-2_i32).to_be_bytes(), PING.to_be_bytes()].concat();
+        if holder.raw.socket.write_all(&buffer(&ping)).await.is_err() || holder.next().await.is_none() {
+            break;
+        }
+        assert!(is_held, "the lock is free, and its holder's pings are still answered");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_close_of_a_session_outlives_its_connection_although_the_write_before_it_is_dropped() {
+    const LONG: Duration = Duration::from_secs(600);
+    let options = ZooKeeperOptions { leaderless_timeout: LONG, session_timeout_max: Some(LONG), ..patient_options() };
+    let (member, other) = Member::with_peer(options).await;
+    let mut waiter = member.client_for(600_000).await;
+    let mut holder = member.client_for(600_000).await;
+    assert_eq!(holder.call(CREATE, &create("/lock", EPHEMERAL)).await.code, 0);
+    assert_eq!(waiter.call(EXISTS, &with_watch("/lock", true)).await.code, 0);
+
+    let other = other.stop().await;
+    member.running.until_alone().await;
+    holder.ask(CREATE, &create("/given-up", PERSISTENT)).await;
+    holder.ask(CLOSE, &[]).await;
+    holder.raw.socket.shutdown().await.unwrap();
+    assert_eq!(holder.next().await, None);
+
+    let _other = other.start().await;
+    waiter.next().await.expect("the lock is deleted");
+    assert_ne!(waiter.call(EXISTS, &with_watch("/given-up", false)).await.code, 0);
 }
 
 #[tokio::test]

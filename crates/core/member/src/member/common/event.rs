@@ -122,6 +122,12 @@ pub enum Event {
         /// The stream.
         stream: StreamId,
     },
+    /// The client of a request has given up. The request must not have been answered yet. A write is then dropped if it
+    /// waits for a leader, or would be repeated.
+    Abandon {
+        /// The request.
+        tag: RequestTag,
+    },
     /// A stream was closed.
     Forget {
         /// The stream.

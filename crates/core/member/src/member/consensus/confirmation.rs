@@ -55,7 +55,8 @@ impl Confirmation {
         self.confirmed.saturating_add(timeouts.election_min).saturating_add(allowance)
     }
 
-    /// Counts a Raft message for the current round, if it is a follower's response in this leader's term.
+    /// Counts a Raft message for the current round, if it is a follower's response in this leader's term. Returns
+    /// whether the round is complete.
     pub(super) fn check_confirmation(
         &mut self,
         environment: &Environment,
@@ -64,10 +65,10 @@ impl Confirmation {
         now: Now,
         from: NodeId,
         envelope: &Envelope<Batch>,
-    ) {
+    ) -> bool {
         // A response of another term, or to another role, says nothing about this leadership.
         if soft_state.role != Role::Leader || envelope.term != soft_state.term {
-            return;
+            return false;
         }
 
         // A follower that rejects entries lacks earlier ones, but it accepts this leader.
@@ -76,18 +77,24 @@ impl Confirmation {
             Message::HeartbeatResponse { .. } | Message::AppendAccepted { .. } | Message::AppendRejected { .. }
         );
         if !follows {
-            return;
+            return false;
         }
 
         self.answered.insert(from);
         if !is_majority_with(environment, raft, &self.answered) {
-            return;
+            return false;
         }
 
         // The round's first response may have arrived at its very start, so the majority is known only for that time.
         self.confirmed = self.began;
         self.began = now.monotonic();
         self.answered.clear();
+        true
+    }
+
+    /// The last time at which a majority has confirmed this member as its leader. The only voter is always confirmed.
+    pub(super) fn confirmed_at(&self, environment: &Environment, raft: &Raft<Batch>) -> Monotonic {
+        if is_majority_with(environment, raft, &BTreeSet::new()) { Monotonic::NEVER } else { self.confirmed }
     }
 }
 

@@ -87,7 +87,8 @@ impl Consensus {
     }
 
     pub(super) fn is_only_voter(&self, environment: &Environment) -> bool {
-        self.raft.membership().all_voters().into_iter().eq([environment.options.id])
+        let membership = self.raft.membership();
+        membership.voters.union(&membership.outgoing).eq([&environment.options.id])
     }
 
     /// A unique tag, which links a Raft input to its outcome.
@@ -192,9 +193,14 @@ impl Consensus {
         now: Now,
         from: NodeId,
         envelope: &Envelope<Batch>,
-    ) {
+    ) -> bool {
         assert!(self.conflict().is_none(), "a member with a conflict takes no Raft message");
-        self.confirmation.check_confirmation(environment, &self.raft, &self.soft_state, now, from, envelope);
+        self.confirmation.check_confirmation(environment, &self.raft, &self.soft_state, now, from, envelope)
+    }
+
+    /// See [`Confirmation::confirmed_at`].
+    pub(super) fn confirmed_at(&self, environment: &Environment) -> Monotonic {
+        self.confirmation.confirmed_at(environment, &self.raft)
     }
 
     /// The time that recent process stalls add to the election timeout.

@@ -57,6 +57,7 @@ impl Member {
             }
             Event::Touched { leases } => self.touched(leases),
             Event::Break { stream } => self.requests.forwarder.mark_stream_broken(stream),
+            Event::Abandon { tag } => self.requests.forwarder.abandon(tag),
             Event::Forget { stream } => self.requests.forwarder.forget(stream),
             Event::SnapshotWritten { meta } => self.storage.snapshot_written(
                 environment,
@@ -134,7 +135,10 @@ impl Member {
             }
             PeerMessage::Touch { leases } => self.leader.touched_here(environment, &self.lease_ages, &leases),
             PeerMessage::Ping { number } => environment.effects.send.push((from, PeerMessage::Pong { number })),
-            PeerMessage::Pong { number } => environment.diary.answered(from, number),
+            PeerMessage::Pong { number } => {
+                environment.diary.answered(from, number);
+                self.hearing.answered(consensus, now, from, number);
+            }
             PeerMessage::Progress(report) => {
                 self.progress.handle_progress(environment, consensus, now, from, report);
                 if consensus.soft_state().role == Role::Leader {
@@ -179,7 +183,9 @@ impl Member {
             return;
         }
         cluster.joining.heard(from);
-        consensus.check_confirmation(environment, now, from, &envelope);
+        if consensus.check_confirmation(environment, now, from, &envelope) {
+            self.lease_ages.count_lease_time(environment, consensus.soft_state().term);
+        }
         // The connection identifies the sender. The envelope's own claim does not count.
         consensus.step(Input::Received(Envelope { from, ..envelope }));
     }
@@ -295,6 +301,7 @@ impl Member {
         );
         self.storage.check_catch_up(&mut self.environment, &mut self.consensus, &self.connections, now);
         self.progress.check_progress(&mut self.environment, &mut self.consensus, &self.connections, now);
+        self.hearing.ping(&mut self.environment, &self.consensus, &self.connections, now);
     }
 
     fn written(&mut self, now: Now, ticket: raft::Ticket) {

@@ -30,6 +30,7 @@ use crate::member::common::event::{Peers, Published};
 use crate::member::common::random::Random;
 use crate::member::common::request::Response;
 use crate::member::consensus::Consensus;
+use crate::member::health::hearing::Hearing;
 use crate::member::health::progress::Progress;
 use crate::member::leader::Leader;
 use crate::member::leader::active::LeaderState;
@@ -59,6 +60,7 @@ pub struct Member {
     cluster: Cluster,
     storage: Storage,
     progress: Progress,
+    hearing: Hearing,
     repair: Repair,
     leader: Leader,
     requests: Requests,
@@ -96,6 +98,7 @@ impl Member {
             consensus,
             storage,
             progress: Progress::default(),
+            hearing: Hearing::default(),
             repair,
             leader: Leader::default(),
             requests: Requests::new(&environment, first_number),
@@ -250,6 +253,13 @@ impl Member {
     #[must_use]
     pub fn confirmed_until(&self) -> u64 {
         self.consensus.confirmed_until(&self.environment).as_nanos()
+    }
+
+    /// The last time at which a leader provably heard this member's keepalives, in nanoseconds. If this member leads, a
+    /// majority must have confirmed that. The only voter is heard for ever.
+    #[must_use]
+    pub fn heard_at(&self) -> u64 {
+        self.hearing.heard_at().max(self.consensus.confirmed_at(&self.environment)).as_nanos()
     }
 
     /// Records when the effects of the last drain were carried out, in nanoseconds. Only traces use this time.

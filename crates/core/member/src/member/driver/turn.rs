@@ -118,6 +118,10 @@ impl Member {
 
     /// Passes unsent requests to the leader, if that is this member or a connected peer.
     fn forward_to_leader(&mut self, now: Now) {
+        if self.consensus.soft_state().leader.is_none() {
+            return self.requests.forwarder.wait_for_leader();
+        }
+
         let Some(leader) = self.requests.due_leader(&self.consensus, now) else { return };
         if self.leader.is_active() {
             for (number, leader_request, is_urgent) in self.requests.take_local(&self.consensus) {
@@ -196,7 +200,9 @@ impl Member {
         if !self.leader.is_active() {
             return;
         }
-        self.lease_ages.count_lease_time(environment, consensus.soft_state().term);
+        if consensus.is_only_voter(environment) {
+            self.lease_ages.count_lease_time(environment, consensus.soft_state().term);
+        }
         let disk_bytes = storage.disks.history_budget(environment, consensus, connections, &storage.space);
         self.with_context(now, |leader, context| leader.upkeep(context, disk_bytes));
     }
@@ -229,7 +235,7 @@ impl Member {
                 }
                 self.with_context(now, Leader::decide);
             }
-            if !self.leader.propose(&mut self.consensus, now, may_decide) {
+            if !self.leader.propose(&mut self.consensus, now, self.environment.clock.awake(), may_decide) {
                 break;
             }
         }

@@ -5,6 +5,7 @@
 mod disk_wait;
 pub(super) mod fitness;
 mod follower;
+pub(super) mod hearing;
 mod leader;
 pub(super) mod progress;
 mod timeouts;

@@ -386,15 +386,15 @@ impl LeaderState {
     ///
     /// While Raft `accepts` no proposals, the deltas and their replies wait. That happens if a lease expires in the
     /// turn that starts a leadership transfer.
-    pub(super) fn next_raft_request(&mut self, accepts: bool, tag: Tag) -> Option<RaftRequest> {
+    pub(super) fn next_raft_request(&mut self, accepts: bool, tag: Tag, awake: Awake) -> Option<RaftRequest> {
         if !self.decider.working.is_sealed() {
             return accepts.then(|| RaftRequest::Propose(self.decider.working.seal()));
         }
         let needs_checkpoint = |lease| self.checkpoints.needs_checkpoint(lease) || self.background.is_ending(lease);
-        self.decider
-            .replies
-            .begin_barrier(tag, self.decider.pipeline.last_index(), needs_checkpoint)
-            .then_some(RaftRequest::Barrier(tag))
+        let seen = self.decider.pipeline.last_index();
+        let has_overdue_lease = self.decider.deadlines.needs_confirmation();
+        let has_begun = self.decider.replies.begin_barrier(tag, seen, awake, has_overdue_lease, needs_checkpoint);
+        has_begun.then_some(RaftRequest::Barrier(tag))
     }
 
     /// See [`super::replies::Replies::barrier_confirmed`].
@@ -405,6 +405,10 @@ impl LeaderState {
         ages: &LeaseAges,
         awake: Awake,
     ) -> Vec<Response> {
+        if let Some(began) = self.decider.replies.barrier_began(tag) {
+            self.decider.deadlines.confirm(began);
+        }
+
         let needs_checkpoint = |lease| self.checkpoints.needs_checkpoint(lease) || self.background.is_ending(lease);
         let remaining = |lease| {
             self.decider.deadlines.fill_one(self.decider.working.state(), ages, lease);

@@ -58,7 +58,7 @@ use self::context::DecisionContext;
 use self::stats::Stats;
 use self::unsettled::Unsettled;
 use self::warm_up::{WarmUp, short_tail};
-use crate::clock::{Duration, Monotonic};
+use crate::clock::{Awake, Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::job::JobResult;
@@ -215,13 +215,13 @@ impl Leader {
     /// Passes the next entry or read barrier to Raft. Returns false if there is none. `may_decide` is set once the
     /// ensemble has its ID.
     #[must_use]
-    pub(super) fn propose(&mut self, consensus: &mut Consensus, now: Now, may_decide: bool) -> bool {
+    pub(super) fn propose(&mut self, consensus: &mut Consensus, now: Now, awake: Awake, may_decide: bool) -> bool {
         let leading = self.active.as_mut().expect("only an active leader proposes");
         if may_decide {
             leading.release_reads();
         }
         let tag = consensus.new_tag();
-        match leading.next_raft_request(consensus.may_propose(), tag) {
+        match leading.next_raft_request(consensus.may_propose(), tag, awake) {
             Some(RaftRequest::Propose(batch)) => {
                 let bytes = batch.bytes().len();
                 let last = consensus.raft().last().index;

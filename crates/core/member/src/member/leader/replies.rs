@@ -32,6 +32,7 @@ use super::entry_times::EntryTimes;
 use super::pipeline::Pipeline;
 use super::verdict::{Decision, Growth, HeldResponse, RefusedHere, Verdict};
 use crate::Now;
+use crate::clock::Awake;
 use crate::member::common::request::{Request, Requester, Response, not_leader};
 use crate::message::{LeaderResponse, Remaining};
 
@@ -59,6 +60,7 @@ pub(super) struct Replies {
 
 /// The verdicts and requests that wait for one ReadIndex round. `seen` is the newest entry in flight at its start.
 struct Barrier {
+    began: Awake,
     seen: Index,
     verdicts: Vec<Verdict>,
     barrier_requests: Vec<(Requester, BarrierRequest)>,
@@ -141,20 +143,37 @@ impl Replies {
         responses
     }
 
-    /// Begins a barrier under `tag` if a reply needs one, and returns whether it did.
+    /// Begins a barrier under `tag` if a reply needs one, or an overdue lease. Returns whether it did.
     ///
     /// `seen` is the newest entry in flight. `needs_checkpoint` says whether the log still lacks a change of a lease.
-    pub(super) fn begin_barrier(&mut self, tag: Tag, seen: Index, needs_checkpoint: impl Fn(LeaseId) -> bool) -> bool {
+    pub(super) fn begin_barrier(
+        &mut self,
+        tag: Tag,
+        seen: Index,
+        awake: Awake,
+        has_overdue_lease: bool,
+        needs_checkpoint: impl Fn(LeaseId) -> bool,
+    ) -> bool {
         if self.holds_reads {
             return false;
         }
+
+        // Overdue leases start one barrier at a time, so that a leader without a quorum piles none up.
+        let is_for_lease = has_overdue_lease && self.barriers.is_empty();
         let barrier_requests = self.answerable_requests(needs_checkpoint);
-        if self.verdicts.is_empty() && barrier_requests.is_empty() {
+        if self.verdicts.is_empty() && barrier_requests.is_empty() && !is_for_lease {
             return false;
         }
+
         self.times.skip();
-        self.barriers.insert(tag, Barrier { seen, verdicts: std::mem::take(&mut self.verdicts), barrier_requests });
+        let verdicts = std::mem::take(&mut self.verdicts);
+        self.barriers.insert(tag, Barrier { began: awake, seen, verdicts, barrier_requests });
         true
+    }
+
+    /// The start of the barrier `tag`, if it is under way.
+    pub(super) fn barrier_began(&self, tag: Tag) -> Option<Awake> {
+        self.barriers.get(&tag).map(|barrier| barrier.began)
     }
 
     /// Takes the requests for the next barrier. A lease request stays queued while the log lacks a change of its lease.

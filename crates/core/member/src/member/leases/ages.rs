@@ -179,7 +179,8 @@ impl LeaseAges {
         self.elected.since(written)
     }
 
-    /// Ages the leases. Called in each turn of the leader, and on a follower for each Raft message from the leader.
+    /// Ages the leases. Called whenever a majority confirms this leader, and on a follower for each Raft message from
+    /// the leader.
     pub(in crate::member) fn count_lease_time(&mut self, environment: &Environment, term: Term) {
         self.observe_leader(term, environment.clock.awake(), environment.options.timeouts().election_max);
     }

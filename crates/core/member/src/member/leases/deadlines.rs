@@ -3,6 +3,9 @@
 //! A keepalive is one write into a map: no log entry, and no scan. The queue of deadlines is lazy: a renewed lease
 //! moves to its true deadline only when it reaches the front. So a lease is checked about once per TTL, however often
 //! it is renewed. Each turn handles a bounded number of leases, so that a million of them delay no heartbeat.
+//!
+//! Invariant: **a lease ends only if a majority has confirmed the leader after its deadline.** A leader that is cut off
+//! hears no renewal. It could commit such an expiry later, when the cut heals or when it is elected again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +19,12 @@ use crate::message::Remaining;
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Deadlines {
     leases: BTreeMap<LeaseId, Deadline>,
-    /// Every lease once, ordered by the time [slot](SLOT) of its next check.
+    /// Every lease that is not in `unconfirmed`, ordered by the time [slot](SLOT) of its next check.
     queue: BTreeSet<(u64, LeaseId)>,
+    /// The overdue leases that wait for a confirmation. Their slot is their deadline in nanoseconds.
+    unconfirmed: BTreeSet<(u64, LeaseId)>,
+    /// The start of the newest round in which a majority has confirmed this leader.
+    confirmed: Awake,
     /// The leases from earlier leaders that this one has not renewed, each with its unused grace in milliseconds.
     inherited: BTreeMap<LeaseId, u64>,
     /// The number of expiry checks so far.
@@ -55,6 +62,12 @@ impl Deadline {
 
     fn is_renewed(self) -> bool {
         self.slot_and_flag & RENEWED != 0
+    }
+
+    /// Whether a confirmation that began at this time allows the lease to end. A lease without a TTL needs none: its
+    /// end is decided, and no renewal can save it.
+    fn is_confirmed_by(self, confirmed: Awake) -> bool {
+        self.at <= confirmed || self.time_to_live == Duration::ZERO
     }
 }
 
@@ -189,17 +202,24 @@ impl Deadlines {
     pub(in crate::member) fn take_due(&mut self, awake: Awake, most: usize) -> Vec<(LeaseId, bool, Awake)> {
         let mut expired = Vec::new();
         for _ in 0..CHECKS_PER_TURN {
-            if expired.len() >= most || !self.is_due(awake) {
+            if expired.len() >= most {
                 break;
             }
 
-            let &(_, lease) = self.queue.first().expect("a lease is due");
+            let Some(lease) = self.next_due(awake) else { break };
             let deadline = self.leases[&lease];
             self.checks += 1;
 
             // A renewal moves the deadline, but not the place in the queue. Only the deadline decides.
             if deadline.at > awake {
                 self.queue(lease);
+                continue;
+            }
+
+            if !deadline.is_confirmed_by(self.confirmed) {
+                let slot = deadline.at.as_nanos();
+                self.leave_slot(lease, slot);
+                self.unconfirmed.insert((slot, lease));
                 continue;
             }
 
@@ -217,7 +237,8 @@ impl Deadlines {
         let near = self.queue.iter().take_while(move |(slot, _)| *slot <= slot_of(awake) + 1).take(CHECKS_PER_TURN);
         near.filter_map(move |&(_, lease)| {
             let deadline = self.leases[&lease];
-            (deadline.at <= awake).then_some((lease, deadline.is_renewed(), deadline.at))
+            let may_end = deadline.at <= awake && deadline.is_confirmed_by(self.confirmed);
+            may_end.then_some((lease, deadline.is_renewed(), deadline.at))
         })
     }
 
@@ -228,13 +249,31 @@ impl Deadlines {
 
     /// Whether a lease may have run out by now.
     pub(in crate::member) fn is_due(&self, awake: Awake) -> bool {
-        self.queue.first().is_some_and(|(slot, _)| *slot <= slot_of(awake))
+        self.next_due(awake).is_some()
+    }
+
+    /// The lease to check next.
+    fn next_due(&self, awake: Awake) -> Option<LeaseId> {
+        let confirmed = self.unconfirmed.first().filter(|(deadline, _)| *deadline <= self.confirmed.as_nanos());
+        let queued = self.queue.first().filter(|(slot, _)| *slot <= slot_of(awake));
+        confirmed.or(queued).map(|&(_, lease)| lease)
+    }
+
+    /// Whether an overdue lease waits for a majority to confirm the leader.
+    pub(in crate::member) fn needs_confirmation(&self) -> bool {
+        self.unconfirmed.last().is_some_and(|(deadline, _)| *deadline > self.confirmed.as_nanos())
+    }
+
+    /// Records that a majority has confirmed the leader in a round that began at this time.
+    pub(in crate::member) fn confirm(&mut self, began: Awake) {
+        self.confirmed = self.confirmed.max(began);
     }
 
     /// Removes the deadline of a lease.
     pub(in crate::member) fn forget(&mut self, lease: LeaseId) {
         if let Some(deadline) = self.leases.remove(&lease) {
             self.queue.remove(&(deadline.slot(), lease));
+            self.unconfirmed.remove(&(deadline.slot(), lease));
         }
         self.inherited.remove(&lease);
     }
@@ -251,10 +290,16 @@ impl Deadlines {
     }
 
     fn queue_at(&mut self, lease: LeaseId, slot: u64) {
+        self.leave_slot(lease, slot);
+        self.queue.insert((slot, lease));
+    }
+
+    /// Takes a lease out of its present slot, and records the next one. The caller adds it there.
+    fn leave_slot(&mut self, lease: LeaseId, next_slot: u64) {
         let deadline = self.leases.get_mut(&lease).expect("only known leases are queued");
         self.queue.remove(&(deadline.slot(), lease));
-        deadline.slot_and_flag = slot | (deadline.slot_and_flag & RENEWED);
-        self.queue.insert((deadline.slot(), lease));
+        self.unconfirmed.remove(&(deadline.slot(), lease));
+        deadline.slot_and_flag = next_slot | (deadline.slot_and_flag & RENEWED);
     }
 }
 
@@ -268,6 +313,7 @@ mod tests {
 
     impl Deadlines {
         fn take_expired(&mut self, awake: Awake, most: usize) -> Vec<LeaseId> {
+            self.confirm(awake);
             self.take_due(awake, most).into_iter().map(|(lease, ..)| lease).collect()
         }
     }
@@ -278,6 +324,7 @@ mod tests {
         deadlines.granted(LeaseId(1), 1000, at(1_000));
         deadlines.granted(LeaseId(2), 1000, at(1_000));
         deadlines.renew(LeaseId(2), at(2_000));
+        deadlines.confirm(at(4_000));
         assert!(matches!(deadlines.take_due(at(2_000) + SLOT, 10)[..], [(LeaseId(1), false, _)]));
         assert!(matches!(deadlines.take_due(at(4_000), 10)[..], [(LeaseId(2), true, _)]));
         deadlines.ran_out(LeaseId(2), 1000, at(3_000), at(4_000));
@@ -294,6 +341,26 @@ mod tests {
         assert_eq!(deadlines.take_expired(Awake::from_nanos(999_999_999), 10), []);
         assert_eq!(deadlines.take_expired(at(1_000) + SLOT, 10), [LeaseId(7)]);
         assert_eq!(deadlines.take_expired(at(10_000), 10), []);
+    }
+
+    #[test]
+    fn an_overdue_lease_waits_for_a_confirmation_after_its_deadline_unless_it_has_no_ttl() {
+        let mut deadlines = Deadlines::default();
+        for (id, ttl_milliseconds) in [(1, 1_000), (2, 1_000), (3, 1_000), (4, 0)] {
+            deadlines.granted(LeaseId(id), ttl_milliseconds, at(1_000));
+        }
+        deadlines.confirm(at(900));
+        assert_eq!(deadlines.overdue(at(3_000)).count(), 1);
+        assert_eq!(deadlines.take_due(at(3_000), 10), [(LeaseId(4), false, at(1_000))]);
+
+        deadlines.confirm(at(1_999));
+        assert!(deadlines.needs_confirmation() && !deadlines.is_due(at(3_000)));
+
+        deadlines.renew(LeaseId(2), at(3_000));
+        deadlines.forget(LeaseId(3));
+        deadlines.confirm(at(2_000));
+        assert_eq!(deadlines.take_due(at(3_000), 10), [(LeaseId(1), false, at(2_000))]);
+        assert_eq!((deadlines.unconfirmed.len(), deadlines.queue.len()), (0, 1));
     }
 
     #[test]

@@ -8,7 +8,8 @@
 //!
 //! # Rule
 //!
-//! - Only the leader expires leases, by its own clock ([`deadlines`]).
+//! - Only the leader expires leases, by its own clock, and only once a majority has confirmed it after the deadline
+//!   ([`deadlines`]).
 //! - The leader logs the remaining time of a lease that is not renewed ([`checkpoints`]). A later renewal is confirmed
 //!   only after the log has reset that checkpoint.
 //! - Every member measures the *age* of a checkpoint, and a new leader subtracts that age ([`ages`]). Time without a

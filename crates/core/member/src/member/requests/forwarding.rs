@@ -22,8 +22,10 @@
 //! 3. The connection to the leader breaks. B may still commit, so it fails with an unknown outcome.
 //! 4. The client's next write C fails as not applied. Otherwise C could take effect without B.
 //!
-//! [`leader_change`] covers the requests that a change of the leader interrupts.
+//! [`leader_change`] covers the requests that a change of the leader interrupts, and [`abandoned`] those whose client
+//! has given up.
 
+mod abandoned;
 mod leader_change;
 #[cfg(test)]
 mod tests;
@@ -59,6 +61,10 @@ pub(in crate::member) struct Forwarder {
     streams: NumberMap<StreamId, VecDeque<u64>>,
     broken: BTreeSet<StreamId>,
     doubts: InDoubt,
+    /// The unanswered requests whose clients have given up.
+    abandoned: BTreeSet<RequestTag>,
+    /// The requests with a lower number have waited for a leader, or are repeated.
+    delayed_below: u64,
     /// Streams whose connection is closed, but whose pending requests must still keep their order.
     forgotten: BTreeSet<StreamId>,
     /// Answers by the index that this member must apply first.
@@ -139,6 +145,8 @@ impl Forwarder {
             streams: NumberMap::default(),
             broken: BTreeSet::new(),
             doubts: InDoubt::default(),
+            abandoned: BTreeSet::new(),
+            delayed_below: first_number,
             forgotten: BTreeSet::new(),
             unapplied: BTreeMap::new(),
             answers: Vec::new(),
@@ -245,6 +253,7 @@ impl Forwarder {
         pending.trace.sent = None;
         if pending.leader_request.is_decision() {
             self.unsent.insert(number);
+            self.note_delay();
         } else if !self.unsent.contains(&number) {
             let pending = self.remove(number).expect("the request was just found");
             self.add(pending);
@@ -268,6 +277,8 @@ impl Forwarder {
 
     /// Takes the requests to send, in order, each with its number and its urgency. `is_remote`: the leader is a peer.
     pub(super) fn send(&mut self, destination: Destination, is_remote: bool) -> Vec<(u64, LeaderRequest, bool)> {
+        self.drop_abandoned();
+
         let doubted = self.doubted_streams();
         let mut sent = Vec::with_capacity(self.unsent.len());
         for number in std::mem::take(&mut self.unsent) {
@@ -445,6 +456,11 @@ impl Forwarder {
     }
 
     pub(super) fn take_answers(&mut self) -> Vec<(RequestTag, Result<Answer, Failure>)> {
+        if !self.abandoned.is_empty() {
+            for (tag, _) in &self.answers {
+                self.abandoned.remove(tag);
+            }
+        }
         std::mem::take(&mut self.answers)
     }
 

@@ -134,7 +134,7 @@ impl Requests {
     ) {
         assert!(consensus.soft_state().leader == Some(leader), "requests go only to the current leader");
         if !connections.is_connected(leader) {
-            return;
+            return self.forwarder.wait_for_leader();
         }
         let is_first = connections.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
         let supports_background = connections.supports_background(leader);

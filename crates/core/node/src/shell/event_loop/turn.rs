@@ -163,8 +163,10 @@ impl Core {
             if let Some((tag, completion)) = posted.completion {
                 waiting.insert(tag, Waiter::Request((completion, posted.class), posted.weight));
             }
-            if let Event::Connected(peer) = posted.event {
-                self.transport.open(peer);
+            match posted.event {
+                Event::Connected(peer) => self.transport.open(peer),
+                Event::Abandon { tag } if !waiting.contains_key(&tag) => continue,
+                _ => {}
             }
             keeps_running &= !matches!(posted.event, Event::Stop | Event::LogFailed { .. });
             self.member.step(now, posted.event);
@@ -213,11 +215,14 @@ impl Core {
         }
     }
 
-    /// Publishes until when this member may act as leader. `began` is the same moment as `now`.
+    /// Publishes until when this member may act as leader, and when a leader last heard it. `began` is the same moment as `now`.
     fn publish_confirmation(&self, now: Now, began: Instant) {
         let began = u64::try_from(began.duration_since(self.shared.started).as_nanos()).unwrap_or(u64::MAX);
         let left = self.member.confirmed_until().checked_sub(now.nanoseconds);
         self.shared.confirmed_until.store(left.map_or(0, |left| began.saturating_add(left)), Ordering::Release);
+
+        let heard_at = self.member.heard_at().saturating_add(began).saturating_sub(now.nanoseconds);
+        self.shared.heard_at.store(heard_at, Ordering::Release);
     }
 
     /// Prepares a long request on a thread of its own. A leader has one such job at a time. Returns false if the thread

@@ -21,7 +21,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use node::{Delivery, Handle, Mailbox, Pending, View};
+use node::{Delivery, Handle, Mailbox, Pending, StreamId, View};
 use state::LeaseId;
 use tokio::time::Instant;
 use tracing::debug;
@@ -336,6 +336,19 @@ impl Client {
         self.queue.stages().any(|stage| matches!(stage, Stage::Decided { opcode: OpCode::CloseSession, .. }))
     }
 
+    /// Lets a close of the session outlive the connection. Otherwise the session's locks would stay until its timeout.
+    fn finish_leaving(&mut self) {
+        let Some(pending) = self.queue.take_close() else { return };
+        let handle = self.shared.handle.clone();
+        let request = Command::encode_operation(self.binding, OpCode::CloseSession.number(), &[], &[]);
+        tokio::spawn(async move {
+            // The close fails with an earlier write that the member has dropped. It applies only if the session has not moved.
+            if pending.await.is_err() {
+                let _ = handle.submit(PROTOCOL, StreamId::NONE, request).await;
+            }
+        });
+    }
+
     /// Hands the leader what no read stands before any more.
     fn submit_unsent(&mut self) {
         for at in 0..self.queue.len() {
@@ -463,6 +476,7 @@ impl Drop for Client {
     fn drop(&mut self) {
         self.counts.publish(&self.shared, &self.registration.client_info, 0);
         self.count_watches((0, 0));
+        self.finish_leaving();
     }
 }
 

@@ -137,6 +137,14 @@ impl Queue {
         self.requests.pop_front()
     }
 
+    /// Empties the queue of a connection that has ended. Returns the close of the session, if the leader was asked for it.
+    pub(super) fn take_close(&mut self) -> Option<Pending<Reply>> {
+        std::mem::take(self).requests.into_iter().find_map(|request| match request.state {
+            Stage::Decided { opcode: OpCode::CloseSession, pending, .. } => Some(pending),
+            _ => None,
+        })
+    }
+
     pub(super) fn put_back(&mut self, head: QueuedRequest) {
         self.requests.push_front(head);
     }

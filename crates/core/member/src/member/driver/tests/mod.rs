@@ -3,6 +3,7 @@
 //! Messages arrive at once and writes are durable at once, unless a test stalls them. Random faults are the simulator's
 //! job.
 
+mod abandoned;
 mod bootstrap;
 mod catch_up;
 mod decisions;
@@ -15,6 +16,7 @@ mod joining;
 mod keepalives;
 mod large;
 mod leadership;
+mod lease_quorum;
 mod lease_time;
 mod log_memory;
 mod membership;
@@ -530,6 +532,11 @@ impl Ensemble {
             }
         }
         self.away.extend(away.then_some(id));
+    }
+
+    /// Loses all messages from and to a member. No connection breaks.
+    fn silence(&mut self, id: NodeId) {
+        self.away.push(id);
     }
 
     /// Advances the clock in steps of 10 ms, and runs all turns that become due.

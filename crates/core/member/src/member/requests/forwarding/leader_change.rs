@@ -26,6 +26,7 @@ impl Forwarder {
     /// Handles the loss of the leader or of its connection. Sent writes fail with an unknown outcome, unless they are
     /// in doubt. Barriers and lease requests are queued again.
     pub(in crate::member) fn leader_lost(&mut self) {
+        self.note_delay();
         for number in self.awaiting_leader() {
             // The request may have failed already, with its stream.
             let Some(pending) = self.pending.get(number) else { continue };
