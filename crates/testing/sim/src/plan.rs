@@ -267,10 +267,12 @@ impl ClientPlan {
                 attach: rng.between(0, 10),
             },
             ttl: {
-                let least = rng.between(500, 3000);
+                // Some leases are shorter than the time after which a leader without a quorum steps down.
+                let least = rng.magnitude(200, 3000);
                 (least, least * rng.between(1, 4))
             },
-            timeout: rng.between(2, 12) * SECOND,
+            // Some clients give up during an election.
+            timeout: rng.magnitude(300 * MILLISECOND, 12 * SECOND),
         }
     }
 

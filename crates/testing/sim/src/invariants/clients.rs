@@ -1,7 +1,7 @@
 //! Invariants of replies: their content and their time.
 
 use node::NodeId;
-use raft::Index;
+use raft::{Index, Term};
 
 use super::{Invariant, Ledger, Verdict, ensure};
 use crate::registers::{Answer, Reply, RequestId};
@@ -41,6 +41,17 @@ pub fn replies_follow_local_apply(id: NodeId, request: RequestId, reply: &Reply,
 pub fn rejected_requests_are_never_applied(request: RequestId, done: Option<(Index, u64)>) -> Verdict {
     ensure(done.is_none(), Invariant::RejectedRequestsAreNeverApplied, || {
         format!("request {request} was reported as not applied, but is applied at {done:?}")
+    })
+}
+
+/// A write whose client has given up reaches no leader of a later term than its member knew then.
+///
+/// # Errors
+/// The invariant is violated.
+pub fn abandoned_writes_reach_no_later_leader(request: RequestId, abandoned_in: Term, ledger: &Ledger) -> Verdict {
+    let decided_in = ledger.receipt(request).and_then(|(index, _)| ledger.at(index)).map(|decided| decided.id.term);
+    ensure(decided_in <= Some(abandoned_in), Invariant::AbandonedWritesReachNoLaterLeader, || {
+        format!("request {request} was given up in {abandoned_in:?}, but is decided in {decided_in:?}")
     })
 }
 

@@ -1,4 +1,4 @@
-//! Invariants of leases: a lease expires neither before its TTL nor long after it.
+//! Invariants of leases: a lease expires neither before its TTL nor long after it, and only with a quorum.
 
 use std::collections::BTreeMap;
 
@@ -36,12 +36,20 @@ impl LeaseRecord {
 pub struct LeaseHistory {
     records: BTreeMap<i64, LeaseRecord>,
     jumps: Vec<u64>,
+    /// For each time at which a leader has written entries, the time by which it had last heard a majority.
+    quorums: BTreeMap<u64, u64>,
 }
 
 impl LeaseHistory {
     /// Records the jump of a member's clock.
     pub fn jumped(&mut self, now: u64) {
         self.jumps.push(now);
+    }
+
+    /// Records that a leader writes entries now, and has heard a majority up to `quorum_heard_at`.
+    pub fn proposing(&mut self, now: u64, quorum_heard_at: u64) {
+        let heard_at = self.quorums.entry(now).or_default();
+        *heard_at = quorum_heard_at.max(*heard_at);
     }
 
     /// Records a committed grant that the client sent at time `sent_at`.
@@ -81,7 +89,7 @@ impl LeaseHistory {
     /// Records an expiry that the leader proposed at time `proposed`.
     ///
     /// # Errors
-    /// Less than the TTL had passed since the last confirmed renewal.
+    /// Less than the TTL had passed since the last confirmed renewal, at that time or when the leader last heard a majority.
     pub fn expired(&mut self, lease: i64, proposed: u64) -> Verdict {
         let Some(record) = self.records.get_mut(&lease) else { return Ok(()) };
         record.expired_at = Some(proposed);
@@ -94,6 +102,15 @@ impl LeaseHistory {
             let proposed = proposed / MILLISECOND;
             format!(
                 "lease {lease} of {ttl} ms, renewed at {renewed_at} ms, ended at {proposed} ms; {jumps} clock jumps"
+            )
+        })?;
+
+        let Some(&heard_at) = self.quorums.get(&proposed) else { return Ok(()) };
+        ensure(heard_at >= due, Invariant::LeasesExpireOnlyWithAQuorum, || {
+            let due = due / MILLISECOND;
+            let heard_at = heard_at / MILLISECOND;
+            format!(
+                "lease {lease} lasted until {due} ms or longer, but its leader last heard a majority at {heard_at} ms"
             )
         })
     }

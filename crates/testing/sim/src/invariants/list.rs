@@ -93,6 +93,8 @@ invariants! {
     RepliesFollowLocalApply = "replies follow local apply",
     /// A request that fails as "not applied" is never applied.
     RejectedRequestsAreNeverApplied = "rejected requests are never applied",
+    /// A write whose client has given up reaches no leader of a later term than its member knew then.
+    AbandonedWritesReachNoLaterLeader = "abandoned writes reach no later leader",
     /// Each reply belongs to a pending request, so no request gets two replies.
     RequestsGetAtMostOneReply = "requests get at most one reply",
     /// Every request gets a reply in time.
@@ -117,6 +119,8 @@ invariants! {
     RemainingTtlNeverExceedsGranted = "remaining TTL never exceeds granted",
     /// A lease lasts for its TTL after each confirmed renewal, apart from bounded clock errors.
     LeasesNeverExpireEarly = "leases never expire early",
+    /// A leader ends a lease only if it has heard a majority after the lease's deadline.
+    LeasesExpireOnlyWithAQuorum = "leases expire only with a quorum",
     /// A lease is reported as not found only after a committed entry has ended it.
     LiveLeasesAreAlwaysFound = "live leases are always found",
     /// After the faults, a lease without keepalives expires within its TTL and a margin, even if leaders change.

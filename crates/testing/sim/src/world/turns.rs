@@ -11,6 +11,7 @@ use raft::{Index, Raft};
 use super::World;
 use super::action::Action;
 use super::hosts::{DOWNTIME, Process};
+use super::waiter::Waiter;
 use crate::clock::{MILLISECOND, SECOND};
 use crate::disk::{Death, Found};
 use crate::invariants::{Invariant, Verdict, must, published};
@@ -34,10 +35,18 @@ impl World {
         }
         let now = host.clock.now(at);
         let mut stops = false;
+        let mut abandoned = Vec::new();
         for event in std::mem::take(&mut process.inbox) {
             stops |= matches!(event, Event::Stop);
+            process.contact.note(&event, at);
+            if let Event::Abandon { tag } = event {
+                let Some(Waiter::Request { request, .. }) = process.waiting.get(&tag) else { continue };
+                abandoned.push(*request);
+            }
             process.member.step(now, event);
         }
+        // The drain may change the membership, so the majority of the present one counts first.
+        process.contact.quorum_heard_at(id, process.member.raft().membership(), at);
         if !process.touched.is_empty() {
             let leases = std::mem::take(&mut process.touched).into_iter().collect();
             process.member.step(now, Event::Touched { leases });
@@ -48,6 +57,12 @@ impl World {
         let refused = process.member.refused_for_space();
         let replayed = process.member.replayed();
         let effects = process.member.drain(now);
+        let positions = process.member.raft().positions();
+        self.clients.record_abandoned(abandoned, positions.ballot.term, &mut self.recorder);
+        if positions.leads && !effects.write.is_empty() {
+            let heard_at = process.contact.quorum_heard_at(id, process.member.raft().membership(), at);
+            self.clients.record_proposal(at, heard_at);
+        }
         effects.committed.into_iter().for_each(|committed| host.disk.set_committed(committed));
         process.busy_until = at + (process.member.replayed() - replayed) * self.plan.replay;
         if process.member.refused_for_space() > refused {
@@ -62,7 +77,7 @@ impl World {
             self.observer.check_turn(at, id, &effects, process.member.raft(), host.damaged.is_some())?;
         self.recorder.count_turn();
         self.hosts.update_repair_state(id, &self.scheduler, &self.observer, &mut self.recorder);
-        self.clients.record_entry_effects(entry_effects, &mut self.recorder)?;
+        self.clients.record_entry_effects(entry_effects, &self.observer, &mut self.recorder)?;
         if let Some(reason) = &effects.fatal {
             let damaged = self.hosts.host(id).damaged.is_some();
             published::healthy_members_never_stop(id, reason, log_failed || damaged)?;

@@ -8,7 +8,7 @@ mod replies;
 use std::collections::BTreeMap;
 
 use node::{Answer as Response, Batch, Event, Failure, NodeId, RequestTag, StreamId};
-use raft::{Body, Write};
+use raft::{Body, Term, Write};
 use state::LeaseId;
 
 use super::action::{Action as ScheduledAction, FaultUndo};
@@ -117,6 +117,8 @@ pub(super) struct Clients {
     grants: BTreeMap<i64, u64>,
     /// The highest revision in any reply so far.
     acknowledged: u64,
+    /// The writes whose clients have given up, each with the term of its member at that time.
+    abandoned_in: BTreeMap<RequestId, Term>,
     history: History,
     leases: LeaseHistory,
 }
@@ -134,6 +136,7 @@ impl Clients {
             next_lease: 1,
             grants: BTreeMap::new(),
             acknowledged: 0,
+            abandoned_in: BTreeMap::new(),
             history: History::default(),
             leases: LeaseHistory::default(),
         }
@@ -225,7 +228,7 @@ impl Clients {
         self.all[*client].outstanding.remove(request);
     }
 
-    /// Disconnects the client if its oldest request has timed out.
+    /// Gives up all requests of the client and disconnects it, if its oldest request has timed out.
     fn time_out_requests(
         &mut self,
         client: usize,
@@ -239,7 +242,16 @@ impl Clients {
         if this.outstanding.values().all(|sent_at| now - sent_at < timeout) {
             return;
         }
-        this.outstanding.clear();
+
+        if let Some((id, _)) = this.home
+            && let Some(process) = &mut hosts.host(id).process
+        {
+            let is_outstanding = |waiter: &Waiter| matches!(waiter, Waiter::Request { request, .. } if this.outstanding.contains_key(request));
+            let given_up = process.waiting.iter().filter(|(_, waiter)| is_outstanding(waiter));
+            process.inbox.extend(given_up.map(|(&tag, _)| Event::Abandon { tag }));
+            hosts.wake(id, scheduler);
+        }
+
         recorder.coverage().count("clients that timed out");
         self.leave(client, scheduler, hosts);
     }

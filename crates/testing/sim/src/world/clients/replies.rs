@@ -1,6 +1,7 @@
 //! Replies to clients. Each reply is checked against the invariants and recorded in the history.
 
 use node::{Answer as Response, Failure, NodeId, Reason, RequestTag, id_of};
+use raft::Term;
 
 use super::Clients;
 use crate::check::{OperationKind, Outcome};
@@ -271,14 +272,33 @@ impl Clients {
         self.history.refusals.insert(at);
     }
 
+    /// Records the writes of which a member has learnt in this term that their clients have given up.
+    pub(in crate::world) fn record_abandoned(&mut self, requests: Vec<RequestId>, term: Term, recorder: &mut Recorder) {
+        for request in requests {
+            recorder.coverage().count("writes given up");
+            self.abandoned_in.insert(request, term);
+        }
+    }
+
+    /// See [`LeaseHistory::proposing`](crate::invariants::leases::LeaseHistory::proposing).
+    pub(in crate::world) fn record_proposal(&mut self, now: u64, quorum_heard_at: u64) {
+        self.leases.proposing(now, quorum_heard_at);
+    }
+
     pub(in crate::world) fn record_entry_effects(
         &mut self,
         entry_effects: Vec<(u64, EntryEffect)>,
+        observer: &Observer,
         recorder: &mut Recorder,
     ) -> Verdict {
         for (proposed, effect) in entry_effects {
             match effect {
-                EntryEffect::Request(_) => recorder.coverage().count("requests applied"),
+                EntryEffect::Request(request) => {
+                    recorder.coverage().count("requests applied");
+                    if let Some(term) = self.abandoned_in.remove(&request) {
+                        clients::abandoned_writes_reach_no_later_leader(request, term, observer.ledger())?;
+                    }
+                }
                 EntryEffect::Ended(lease) => self.leases.ended(lease),
                 EntryEffect::Expired(lease) => {
                     recorder.coverage().count("leases expired");

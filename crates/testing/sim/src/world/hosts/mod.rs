@@ -2,6 +2,7 @@
 //!
 //! A *turn* is one iteration of a member's event loop. An *incarnation* is the number of a process on its host.
 
+mod contact;
 mod corruption;
 mod damage;
 mod fetches;
@@ -96,6 +97,7 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) member: Member,
     pub(super) inbox: Vec<Event>,
+    pub(super) contact: contact::Contact,
     /// The leases with a keepalive since the last turn.
     pub(super) touched: BTreeSet<LeaseId>,
     /// The due time and the token of the next turn.
@@ -132,6 +134,7 @@ impl Process {
         Process {
             member,
             inbox: Vec::new(),
+            contact: contact::Contact::default(),
             touched: BTreeSet::new(),
             turn: None,
             turns: 0,
