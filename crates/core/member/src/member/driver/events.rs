@@ -93,7 +93,7 @@ impl Member {
             Event::Damage(damage) => self.damage_some_row(damage),
             Event::DamageFound { what } => environment.diary.note(DiaryKind::Damage, what),
             Event::SnapshotTransfer { peer, sending, step } => self.transfer(now, peer, sending, step),
-            Event::CorruptionFound(corruption) => self.storage.corruption_found(environment, &corruption),
+            Event::CorruptionFound(corruption) => self.storage.corruption_found(environment, consensus, &corruption),
             Event::Archived(archived) => self.archived(now, archived),
             Event::CorruptionGone { file } => self.storage.scrub.corruption_gone(environment, &file),
             Event::Scrubbed { files, bytes } => self.storage.scrub.scrubbed(environment, now, files, bytes),

@@ -21,7 +21,7 @@ impl Member {
                     .environment
                     .fail(DiaryKind::Fatal, format!("{description}. Restart this member, which checks its log"));
             }
-            self.storage.note_unreadable_entry(&mut self.environment, fetch.first.index, description);
+            self.storage.note_unreadable_entry(&mut self.environment, &self.consensus, fetch.first.index, description);
         }
         if let Reader::Peer(id) = fetch.reader {
             self.storage.catch_up.keep_log_for(id);

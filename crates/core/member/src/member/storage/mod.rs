@@ -73,6 +73,7 @@ impl Storage {
         is_repairing: bool,
     ) {
         self.snapshots.release_prepared(environment, consensus, machine);
+        self.snapshots.follow_damage(consensus, machine);
         if !is_repairing
             && self.snapshots.is_due(environment, consensus, machine, &self.space, &self.disks, now)
             && let Some(covered) =
@@ -168,10 +169,15 @@ impl Storage {
     }
 
     /// Records a damaged file, and schedules the snapshot that replaces it.
-    pub(super) fn corruption_found(&mut self, environment: &mut Environment, corruption: &Corruption) {
+    pub(super) fn corruption_found(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        corruption: &Corruption,
+    ) {
         self.scrub.corruption_found(environment, corruption);
         match corruption {
-            Corruption::Segment { .. } => self.snapshots.request_with_compaction(),
+            Corruption::Segment { .. } => self.snapshots.replace_damaged_log(consensus),
             Corruption::Snapshot { file, .. } => {
                 self.snapshots.lost(file);
                 self.catch_up.cancel_compaction();
@@ -180,9 +186,15 @@ impl Storage {
     }
 
     /// Records an unreadable entry, and schedules the snapshot that replaces it.
-    pub(super) fn note_unreadable_entry(&mut self, environment: &mut Environment, index: Index, description: String) {
+    pub(super) fn note_unreadable_entry(
+        &mut self,
+        environment: &mut Environment,
+        consensus: &Consensus,
+        index: Index,
+        description: String,
+    ) {
         self.scrub.note_unreadable_entry(environment, index, description);
-        self.snapshots.request_with_compaction();
+        self.snapshots.replace_damaged_log(consensus);
     }
 
     /// Records whether this member's disk is full. A new shortage schedules a snapshot, so that the log can shrink.

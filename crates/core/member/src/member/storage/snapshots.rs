@@ -76,6 +76,8 @@ pub(in crate::member) struct SnapshotPlan {
     wanted_from: Monotonic,
     /// Whether the next compaction reaches the newest snapshot, because the log is damaged or the disk is full.
     forces_compaction: bool,
+    /// The last entry that a damaged segment can hold, until a snapshot that covers this entry is scheduled.
+    damaged_to: Option<Index>,
     /// The peers that wait for a snapshot of this leader, each with the entry that the snapshot must reach.
     wanted_by: BTreeMap<NodeId, Index>,
 }
@@ -118,6 +120,30 @@ impl SnapshotPlan {
     pub(super) fn request_with_compaction(&mut self) {
         self.request_now();
         self.forces_compaction = true;
+    }
+
+    /// Schedules the snapshots that replace a damaged segment. The log writer has left that segment before the report,
+    /// so it holds no later entry than the log does now.
+    ///
+    /// The first snapshot starts at once, because the last entries may never be committed.
+    pub(super) fn replace_damaged_log(&mut self, consensus: &Consensus) {
+        self.request_with_compaction();
+        self.damaged_to = Some(consensus.raft().last().index);
+    }
+
+    /// Schedules a snapshot as soon as it can cover the whole damaged segment. Under load, the first one cannot.
+    pub(super) fn follow_damage(&mut self, consensus: &Consensus, machine: &StateMachine) {
+        let Some(damaged_to) = self.damaged_to else { return };
+        // A snapshot with an earlier state would use up the request for the compaction.
+        if self.under_way {
+            return;
+        }
+
+        // A new leader may have cut the end of the log.
+        if machine.applied() >= damaged_to.min(consensus.raft().last().index) {
+            self.damaged_to = None;
+            self.request_with_compaction();
+        }
     }
 
     /// Schedules a replacement for a lost snapshot file. No compaction may rely on the lost one.

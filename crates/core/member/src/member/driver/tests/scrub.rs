@@ -65,6 +65,30 @@ fn a_damaged_segment_is_compacted_after_a_fresh_snapshot() {
 }
 
 #[test]
+fn a_second_snapshot_follows_at_once_if_the_first_leaves_entries_in_the_damaged_segment() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    ensemble.done(leader, &Ask::Put(b"applied", 1));
+    let applied = ensemble.seat(leader).member.machine.applied();
+
+    // The followers' disks hold the commit back, so the segment has an entry that no snapshot can cover yet.
+    ensemble.waiting = ensemble.seats.keys().copied().filter(|id| *id != leader).collect();
+    assert!(ensemble.ask(leader, &Ask::Put(b"only written", 1)).is_none());
+    let written = ensemble.seat(leader).member.raft().last().index;
+    ensemble.step(leader, Event::CorruptionFound(segment()));
+    ensemble.pass(TURN);
+    assert_eq!(base(&ensemble, leader), applied, "the first snapshot waits for no commit");
+
+    ensemble.waiting.clear();
+    ensemble.pass(TURN);
+    assert_eq!(base(&ensemble, leader), written);
+
+    ensemble.done(leader, &Ask::Put(b"in the next segment", 1));
+    ensemble.pass(TURN);
+    assert_eq!(ensemble.seat(leader).snapshot_attempts.len(), 2, "later entries cause no snapshot");
+}
+
+#[test]
 fn a_damaged_snapshot_is_replaced_and_permits_no_compaction() {
     let (mut ensemble, leader) = alone_behind_a_snapshot();
     let before = base(&ensemble, leader);
