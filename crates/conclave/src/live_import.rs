@@ -49,7 +49,7 @@ struct Replacing {
 pub(crate) struct OpenArguments {
     /// The protocol, as in `conclave import follow`
     protocol: String,
-    /// Open although the last changes may be missing, for instance because the source is lost. Revisions jump ahead by 1,000,000,000,
+    /// Open although the last changes may be missing, for instance because the source is lost. Revisions jump ahead,
     /// so that clients read everything again
     #[arg(long)]
     new_history: bool,

@@ -59,18 +59,18 @@ pub(crate) struct Target {
 // The jump of the revision in a restore.
 #[derive(Clone, Copy, clap::Args)]
 struct Bump {
-    /// Start at least so many revisions above the backup. Use the same number for each member
-    #[arg(long = "bump-revision", value_name = "NUMBER", default_value_t = backup::REVISIONS_AHEAD)]
+    /// Start at least so many revisions above the backup. Use the same number for each member [default: by the clock]
+    #[arg(long = "bump-revision", value_name = "NUMBER")]
     #[arg(value_parser = clap::value_parser!(u64).range(BUMPS))]
-    revisions: u64,
+    revisions: Option<u64>,
 }
 
 /// The warning for a cluster whose first revision does not follow from the clock alone.
 const AHEAD_OF_CLOCK: &str = "This revision is ahead of the clock, so a later restore of another cluster's backup can start lower. Give that \
                               restore --bump-revision with the highest revision that clients have seen\n";
 
-/// Protocols tell a restore by a jump of at least the lower bound.
-const BUMPS: std::ops::RangeInclusive<u64> = 1_000_000_000..=1_000_000_000_000_000_000;
+/// The range of `--bump-revision`.
+const BUMPS: std::ops::RangeInclusive<u64> = node::EVIDENT_JUMP..=1_000_000_000_000_000_000;
 
 /// The steps after a restore or a recovery of one pod.
 pub(crate) const STEPS_IN_POD: &str = "Start the pods, with the Helm chart by `helm upgrade RELEASE CHART --reuse-values --set \
@@ -172,17 +172,17 @@ pub(crate) fn found(
     backup: Backup,
     source: &str,
 ) -> anyhow::Result<(PathBuf, String)> {
-    let bump = target.bump;
-    let revision = backup.state.revision().saturating_add(bump.revisions);
+    let jump = target.bump.revisions.unwrap_or_else(|| backup.revisions_ahead());
+    let revision = backup.state.revision().saturating_add(jump);
     let limit = 4 * BUMPS.end();
-    if revision > limit && bump.revisions > backup::REVISIONS_AHEAD {
+    if revision > limit && jump > backup::REVISIONS_AHEAD {
         bail!("the new cluster would start at revision {revision}, the limit is {limit}: lower --bump-revision");
     }
-    let is_ahead = node::lead_over_clock(revision, backup.state.time_milliseconds()) > 0;
+    let is_ahead = node::lead_over_clock(revision, backup.state.time_milliseconds(), time_format::now()) > 0;
     let own = configuration.data_folder();
     let options = target.options(configuration);
     file_owner::write_as_owner(&options.data, || {
-        Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state, bump.revisions)?)
+        Ok(backup::bootstrap_from(&options, &protocols::all(), backup.state, jump)?)
     })
     .with_context(|| format!("cannot restore to {}", options.data.display()))?;
     let folder = options.data.canonicalize().with_context(|| format!("cannot find {}", options.data.display()))?;

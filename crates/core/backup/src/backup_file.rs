@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use log::Folder;
+use member::restored;
 use raft::{Index, LogId, Membership, SnapshotMeta, Term};
 use state::State;
 use state::snapshot::TableSize;
@@ -17,11 +18,14 @@ use state::snapshot::TableSize;
 use crate::beginning::{FIRST, specs};
 use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
 
-/// The default for the minimum amount by which a restore raises the revision.
-///
-/// The old ensemble may have advanced after the backup, and each live import of another system's data makes its
-/// revision jump. This amount covers 99 such imports. [`member::restored`] adds a safeguard that depends on the clock.
+/// The amount by which a restore raises the revision before the first leader reads the clock, unless that passes the
+/// clock: see [`member::restored`]. It protects the revisions of the old ensemble if the clock is wrong.
 pub const REVISIONS_AHEAD: u64 = 100_000_000_000;
+
+/// The jump of the revision with which an ensemble's state begins a new ensemble.
+pub(crate) fn revisions_ahead(state: &State) -> u64 {
+    restored::jump(state.revision(), REVISIONS_AHEAD, state.time_milliseconds())
+}
 
 /// Encodes a member's published state as a backup. The file is the concatenation of the pieces.
 pub fn backup_pieces(view: &View, taken_on: NodeId) -> impl Iterator<Item = Bytes> + Send + use<> {
@@ -59,6 +63,21 @@ pub struct Backup {
     pub taken_at: (u64, u64),
     /// The state.
     pub state: State,
+}
+
+impl Backup {
+    /// The jump of the revision in a restore, unless the operator chooses one.
+    #[must_use]
+    pub fn revisions_ahead(&self) -> u64 {
+        // Another system's revisions follow no clock: each election of ZooKeeper adds 2^32.
+        let changed = self.state.time_milliseconds();
+        let is_imported = self.taken_at == (FIRST.index.0, FIRST.term.0);
+        if is_imported && restored::lead_over_clock(self.state.revision(), changed, changed) > 0 {
+            return REVISIONS_AHEAD;
+        }
+
+        revisions_ahead(&self.state)
+    }
 }
 
 /// Reads a backup, or a snapshot in a member's folder, from the first to the last byte.

@@ -65,8 +65,16 @@ impl Beginning {
     ) -> io::Result<()> {
         let Beginning { membership, mut state, revisions_ahead, term } = self;
         let name = options.own().ok_or_else(|| io::Error::other("the member is not in [[members]]"))?.name.clone();
-        let meta = SnapshotMeta { last: FIRST, membership: using_tables_of(&state, protocols, membership) };
+
         state.begin_new_history(revisions_ahead);
+        if revisions_ahead < restored::EVIDENT_JUMP && restored::is_marked(&Roster::of(&membership)) {
+            // The time stays, because the first leader derives the state's lead from it.
+            let mut transaction = state.begin(state.time_milliseconds());
+            protocols.iter().for_each(|protocol| protocol.note_restore(&mut transaction));
+            transaction.finish();
+        }
+
+        let meta = SnapshotMeta { last: FIRST, membership: using_tables_of(&state, protocols, membership) };
         let request = SnapshotRequest { meta: meta.clone(), state, alone: true };
         Snapshots::open(open(SNAPSHOT_FOLDER)?, specs(protocols))?.save(&request)?;
         crash_site("found.after-snapshot");

@@ -1,7 +1,7 @@
 //! Recovery from the loss of a majority. Reads the *survivors*, the remaining data folders of stopped members, without
 //! changing them. Then starts a new ensemble from their combined [`History`].
 //!
-//! The new ensemble has a new ID, so it refuses lost members that come back. Its revisions start far above any that the
+//! The new ensemble has a new ID, so it refuses lost members that come back. Its revisions start above any that the
 //! old ensemble can have used.
 
 pub(crate) mod folder_swap;

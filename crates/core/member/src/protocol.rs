@@ -117,6 +117,10 @@ pub trait Protocol: Send + Sync {
         LeaseRenewal::Unconfirmed
     }
 
+    /// Notes that the state's revision is the first of a restored ensemble. Each founder calls it on its own copy, and
+    /// only if the revision jumped by less than [`EVIDENT_JUMP`](crate::restored::EVIDENT_JUMP). It claims no revision.
+    fn note_restore(&self, _transaction: &mut Transaction<'_>) {}
+
     /// Deletes the rows of an expired lease of this protocol, and revokes the lease. If the lease has too many rows,
     /// the call deletes some and grants the lease again with a TTL of zero. The leader then calls again soon.
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId);

@@ -1,8 +1,25 @@
-//! First revision and first term of a restored ensemble.
+//! First revision of a new history, and first term of a restored ensemble.
 //!
-//! A restored ensemble must not reuse revisions. A backup does not show which revisions were issued after it, so the
-//! first revision derives from the wall clock. Each member restores by itself, and all must get the same state. So the
-//! restore only leaves a mark in the roster, and the first leader reads the clock.
+//! # Problem
+//!
+//! A restore, a recovery, a load and the forced end of an import each begin a new history, which must not reuse
+//! revisions. A backup does not show which revisions were issued after it, nor which other histories began since.
+//!
+//! # Rule
+//!
+//! The wall clock gives a revision, which grows faster than an ensemble writes. **A restored ensemble begins at that
+//! revision, and no [`jump`] passes it.** So it is above all revisions of all earlier histories.
+//!
+//! Revisions that an operator or another system chose can be ahead of the clock. Such a state keeps its *lead*: the
+//! same rule holds for the clock's revision plus that lead.
+//!
+//! Each member restores by itself, and all must get the same state. So the restore jumps by the time of the state's
+//! last change, and leaves a mark in the roster. The first leader then reads the clock.
+//!
+//! # Example
+//!
+//! A restore at noon begins at revision R. A load 10 seconds later jumps to R + 1,000,000, and not by its usual
+//! 1,000,000,000. Another restore of the first backup, 10 seconds after the load, begins at R + 2,000,000.
 
 use bytes::Bytes;
 use raft::{Membership, Term};
@@ -21,6 +38,11 @@ const REVISIONS_PER_MILLISECOND: u64 = 100;
 const ADDED_REVISIONS_MAX: u64 = 1 << 56;
 /// A lead over the clock is a multiple of this number. The clock takes almost 12 days for it.
 const LEAD_STEP: u64 = 100_000_000_000;
+/// A revision that is at most this far ahead of the clock has no lead. It covers a burst of writes just after a jump,
+/// and clocks that differ by 10 seconds.
+const LEAD_TOLERANCE: u64 = 1_000_000;
+/// Protocols know a new history by a jump of at least this size. A shorter one must be noted in the state.
+pub const EVIDENT_JUMP: u64 = 1_000_000_000;
 /// A wrong clock gives at most this term, which leaves room for protocols whose epochs have 31 bits.
 const TERM_MAX: u64 = 1 << 30;
 
@@ -33,23 +55,50 @@ pub fn mark(membership: Membership) -> Membership {
 }
 
 /// Whether the leader has yet to choose the first revision.
-pub(crate) fn is_marked(roster: &Roster) -> bool {
+#[must_use]
+pub fn is_marked(roster: &Roster) -> bool {
     roster.rest == MARK
+}
+
+/// The distance from `revision` to the start of a new history at this time: `wanted`, unless that passes the clock.
+/// It is at least 1.
+#[must_use]
+pub fn jump(revision: u64, wanted: u64, unix_milliseconds: u64) -> u64 {
+    let clock = by_clock(unix_milliseconds);
+    // An unknown or wrong time sets no limit.
+    if clock == 0 {
+        return wanted.max(1);
+    }
+
+    let limit = clock.saturating_add(lead_over_clock(revision, unix_milliseconds, unix_milliseconds));
+    limit.saturating_sub(revision).min(wanted).max(1)
 }
 
 /// The first revision for a state with this revision and this time of its last change. A later restore gets a higher
 /// one.
 pub(crate) fn first_revision(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
-    // A lead stays, so the result passes all that the old ensemble can have written since. It is rounded up, so that it
-    // is the same for an earlier and a later backup of that ensemble.
-    let lead = lead_over_clock(revision, changed_unix_milliseconds).div_ceil(LEAD_STEP).saturating_mul(LEAD_STEP);
-    by_clock(now_unix_milliseconds).saturating_add(lead).max(revision)
+    let lead = lead_over_clock(revision, changed_unix_milliseconds, now_unix_milliseconds);
+    let first = by_clock(now_unix_milliseconds).saturating_add(lead);
+    if first > revision {
+        return first;
+    }
+
+    // The clock was set back, so only a long jump passes the writes after the backup.
+    revision.saturating_add(LEAD_STEP)
 }
 
-/// The number by which a revision was ahead of the clock when it was written.
+/// The number by which a revision was ahead of the clock when it was written. It is rounded up, so that it is the same
+/// for an earlier and a later backup of one ensemble.
 #[must_use]
-pub fn lead_over_clock(revision: u64, changed_unix_milliseconds: u64) -> u64 {
-    revision.saturating_sub(by_clock(changed_unix_milliseconds))
+pub fn lead_over_clock(revision: u64, changed_unix_milliseconds: u64, now_unix_milliseconds: u64) -> u64 {
+    let clock = by_clock(changed_unix_milliseconds);
+    // A state without a time, or from before the clock's start, needs no lead if the clock has passed it.
+    if clock == 0 && revision <= by_clock(now_unix_milliseconds) {
+        return 0;
+    }
+
+    let ahead = revision.saturating_sub(clock).saturating_sub(LEAD_TOLERANCE);
+    ahead.div_ceil(LEAD_STEP).saturating_mul(LEAD_STEP)
 }
 
 fn by_clock(unix_milliseconds: u64) -> u64 {
@@ -70,6 +119,54 @@ mod tests {
     use super::*;
 
     const SAVED: u64 = EPOCH_UNIX_MILLISECONDS + 1_000_000_000;
+
+    /// A revision, and the time at which it was written.
+    type Moment = (u64, u64);
+
+    fn restore((revision, changed): Moment, now: u64) -> u64 {
+        first_revision(revision + jump(revision, LEAD_STEP, changed), changed, now)
+    }
+
+    /// Tries each way to a new history after the last of `backups`, and then all orders of `depth` further ones.
+    fn check_all_orders(backups: &mut Vec<Moment>, pause_milliseconds: u64, depth: u32) {
+        let (seen, changed) = *backups.last().expect("the first history has a backup");
+        let now = changed + pause_milliseconds;
+
+        // A recovery restores the last state. A load and an import jump from it.
+        let mut starts: Vec<u64> = backups.iter().map(|backup| restore(*backup, now)).collect();
+        starts.push(seen + jump(seen, EVIDENT_JUMP, now));
+
+        for start in starts {
+            assert!(start > seen, "{start} at {now} follows {backups:?}");
+            if depth > 0 {
+                backups.push((start + 5000, now + 1));
+                check_all_orders(backups, pause_milliseconds, depth - 1);
+                backups.pop();
+            }
+        }
+    }
+
+    #[test]
+    fn no_order_of_restores_recoveries_and_loads_gives_a_revision_again() {
+        let imported = 1 << 50;
+        for revision in [7, by_clock(SAVED), imported] {
+            for pause_milliseconds in [1000, 3_600_000] {
+                check_all_orders(&mut vec![(revision, SAVED)], pause_milliseconds, 4);
+            }
+        }
+    }
+
+    #[test]
+    fn a_backup_without_a_time_gets_no_lead() {
+        let now = SAVED + 1_000_000_000;
+        assert_eq!(restore((7, 0), now), by_clock(now));
+    }
+
+    #[test]
+    fn a_restore_jumps_far_if_the_clock_was_set_back() {
+        let revision = by_clock(SAVED);
+        assert!(restore((revision, SAVED), SAVED - 1000) > revision + LEAD_STEP);
+    }
 
     #[test]
     fn a_later_restore_starts_in_a_higher_term() {

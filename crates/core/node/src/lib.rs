@@ -46,7 +46,7 @@ pub use log::sites as crash_sites;
 pub use member::EntryTrace;
 pub use member::join;
 pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
-pub use member::restored::lead_over_clock;
+pub use member::restored::{EVIDENT_JUMP, jump as revision_jump, lead_over_clock};
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
     DiaryEntry, DiaryKind, DiskFacts, DiskShortage, DiskSpace, DurableMark, Event, Expiry, Facts, Failure, Histogram,

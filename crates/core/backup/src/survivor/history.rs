@@ -16,8 +16,9 @@ use raft::{Body, Entries, Fetch, Index, LogId, Reader, SnapshotMeta, Span, Spans
 use state::State;
 
 use super::Survivor;
+use crate::Beginning;
+use crate::backup_file::revisions_ahead;
 use crate::beginning::specs;
-use crate::{Beginning, REVISIONS_AHEAD};
 
 /// Bytes of entries that are read at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -113,7 +114,7 @@ impl History {
     /// The lowest revision that a new ensemble can begin with.
     #[must_use]
     pub fn new_revision(&self) -> u64 {
-        self.state.revision().saturating_add(REVISIONS_AHEAD)
+        self.state.revision().saturating_add(revisions_ahead(&self.state))
     }
 
     /// The initial data of an ensemble whose only member is that of `options`.
@@ -123,7 +124,7 @@ impl History {
     pub fn into_beginning(self, options: &Options, unix_milliseconds: u64) -> io::Result<Beginning> {
         let membership = restored::mark(Roster::founding_behind(&[self.own_address(options)?], self.last_id));
         let term = restored::first_term(unix_milliseconds).max(self.term);
-        Ok(Beginning { membership, state: self.state, revisions_ahead: REVISIONS_AHEAD, term })
+        Ok(Beginning { membership, revisions_ahead: revisions_ahead(&self.state), state: self.state, term })
     }
 
     pub(super) fn own_address(&self, options: &Options) -> io::Result<MemberAddress> {

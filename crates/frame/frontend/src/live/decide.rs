@@ -10,10 +10,7 @@ use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::load::{self, LoadRules, PlainRules};
 use super::request::{Edit, ImportStatus, Reply, Request, RequestId, Stage, Task, UNREADABLE, WriteBatch, lease_of};
-use super::{IMPORTS, PROTOCOL, TABLES, import_status};
-
-/// Revisions that a protocol skips if nothing proves that its rows are the newest of the source: as many as a restored backup.
-pub(super) const REVISIONS_AHEAD: u64 = 1_000_000_000;
+use super::{IMPORTS, PROTOCOL, TABLES, import_status, new_history};
 
 /// Rows that one request removes without naming them, and the bytes of their keys: both bound the entry that it becomes.
 const REMOVED_MAX: usize = 10_000;
@@ -123,6 +120,13 @@ impl Protocol for LiveImport {
             transaction.rollback(&before);
             Reply::Refused(why).encode()
         })
+    }
+
+    fn note_restore(&self, transaction: &mut Transaction<'_>) {
+        let revision = transaction.state().revision();
+        for protocol in self.protocols.keys() {
+            new_history::note_start(transaction, *protocol, revision);
+        }
     }
 
     /// It has no leases of its own.
@@ -340,8 +344,7 @@ fn open(
         Stage::Following | Stage::Equal => {}
     }
     if new_history {
-        let revision = transaction.state().revision().saturating_add(REVISIONS_AHEAD);
-        imports.advance(transaction, protocol, revision)?;
+        new_history::begin(imports, transaction, protocol, present.revision)?;
     }
     let first = [protocol.0, 0];
     let last = [protocol.0, 1];

@@ -6,6 +6,7 @@
 //! | [`decide`] | carries out requests on the leader, as one more protocol of the member |
 //! | [`writer`] | sends requests, each exactly once, also if members or the importer are killed |
 //! | [`load`] | replaces the data of one protocol by those of a backup, with requests of its own |
+//! | [`new_history`] | the jump of the revision in a load, and in an import that may lack changes |
 //! | [`meter`] | rates for the lines that show progress |
 //!
 //! An *importer* is a process that reads the other system. Its position in the source stands in a row of the same entry as the rows that
@@ -17,6 +18,7 @@
 mod decide;
 pub mod load;
 mod meter;
+mod new_history;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -28,6 +30,7 @@ use state::{History, State, TableId, TableSpec};
 
 pub use decide::LiveImport;
 pub use meter::Meter;
+pub use new_history::history_start;
 pub use request::{Batch, ImportStatus, Stage, audited, lease_order};
 pub use writer::{ImportWriter, WriteOutcome};
 

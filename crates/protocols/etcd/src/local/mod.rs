@@ -44,10 +44,12 @@ pub fn count(state: &State, prefix: &[u8]) -> usize {
     state.count(KEYS, Included(prefix), after_prefix(prefix).as_deref().map_or(Unbounded, Excluded))
 }
 
-/// The revision up to which the history of the keys is compacted.
+/// Keys with a lower revision may come from a backup, so that clients have seen later values.
 #[must_use]
-pub fn compacted(state: &State) -> u64 {
-    state.compacted_of(KEYS)
+pub fn history_start(state: &State) -> u64 {
+    // A restore or a load compacts the history up to the end of its jump.
+    let before_long_jump = state.compacted_of(KEYS).saturating_sub(node::EVIDENT_JUMP - 1);
+    before_long_jump.max(frontend::live::history_start(state, PROTOCOL))
 }
 
 /// Visits the keys with this prefix in their order, from `start` on, until the visitor breaks.

@@ -1,7 +1,8 @@
 //! Epochs of the metadata log: each leader begins one. The first one also begins the log.
 
+use frontend::live::history_start;
 use node::Context;
-use state::{Formats, LeaseId, Transaction};
+use state::{Formats, LeaseId, State, Transaction};
 
 use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::log_writer::{LogWriter, append_epoch, append_voters};
@@ -10,11 +11,11 @@ use crate::records::{ConfigRecord, FeatureLevelRecord, ProducerIdsRecord, Record
 use crate::releases::{KAFKA_3_9, first_features};
 use crate::settings::Rules;
 use crate::tables::{
-    BROKERS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, QUORUM, Quorum, TOPICS, Tables, partition_key, read_row,
-    row_value,
+    BROKERS, LOG, METADATA_VERSION, PARTITIONS, PRODUCERS, PROTOCOL, QUORUM, Quorum, TOPICS, Tables, partition_key,
+    read_row, row_value,
 };
 
-/// So many revisions without a record are the mark of a restored backup ([`backup`](../backup) skips far more). A quiet cluster
+/// So many revisions without a record are the mark of a restored backup, like a [`history_start`]. A quiet cluster
 /// never comes so far: [`note_revision`] notes the revision before.
 const RESTORED: u64 = 500_000_000;
 const QUIET: u64 = RESTORED / 10;
@@ -41,7 +42,12 @@ pub(super) fn not_ready_reason(tables: Tables<'_>) -> Option<&'static str> {
 
 /// Whether this is a restored backup whose next epoch has yet to begin. Any record would remove that mark.
 pub(super) fn is_restored(tables: Tables<'_>) -> bool {
-    tables.quorum().is_some_and(|quorum| tables.0.revision().saturating_sub(quorum.revision) >= RESTORED)
+    tables.quorum().is_some_and(|quorum| is_from_backup(tables.0, quorum.revision))
+}
+
+/// Whether a restore or a load has come after this revision.
+fn is_from_backup(state: &State, revision: u64) -> bool {
+    state.revision().saturating_sub(revision) >= RESTORED || revision < history_start(state, PROTOCOL)
 }
 
 const IS_RAISING: &str = "the epochs of the partitions in the restored backup are still being raised";
@@ -66,7 +72,7 @@ pub(super) fn begin(
         writer.close_batch();
         return true;
     };
-    let is_restored = transaction.state().revision() - quorum.revision >= RESTORED;
+    let is_restored = is_from_backup(transaction.state(), quorum.revision);
     if is_restored {
         if !raise_epochs(transaction, &mut quorum) {
             return false;
@@ -131,7 +137,7 @@ fn first_records(rules: &Rules, formats: Formats) -> Vec<Record> {
 /// of steps, finds a restored backup, and raises all epochs at once.
 fn raise_epochs(transaction: &mut Transaction<'_>, quorum: &mut Quorum) -> bool {
     let revision = transaction.state().revision();
-    if revision - quorum.raised_at >= RESTORED {
+    if is_from_backup(transaction.state(), quorum.raised_at) {
         // A backup from the middle of the steps was restored in its turn: brokers may know the epochs that rose before it.
         quorum.raised_to.clear();
     }

@@ -1,10 +1,11 @@
 //! The rules of `conclave snapshot load` for Kafka's rows. Knows no step of a load.
 //!
-//! A load skips as many revisions as a restore, so the next [epoch](super::epoch) raises all numbers that brokers know. Here they only
+//! A load begins a new history as a restore does, so the next [epoch](super::epoch) raises all numbers that brokers know. Here they only
 //! become as high as those of the replaced data, which an earlier restore or load may have raised.
 
 use std::ops::Bound;
 
+use frontend::live::history_start;
 use frontend::live::load::LoadRules;
 use state::{Formats, LeaseId, State, TableId, TableSpec, Transaction};
 
@@ -42,8 +43,9 @@ impl LoadRules for KafkaLoadRules {
             transaction.revoke(session);
         }
         transaction.delete_range(LOG, Bound::Unbounded, Bound::Unbounded);
-        // This key is below those of all partitions.
-        let quorum = Quorum { start_offset: quorum.end_offset, raised_to: vec![0], raised_at: 0, ..quorum };
+        // This key is below those of all partitions. Revision 0 shows the load to an older leader too, however short the jump is.
+        let quorum =
+            Quorum { start_offset: quorum.end_offset, raised_to: vec![0], raised_at: 0, revision: 0, ..quorum };
         transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);
         transaction.finish();
     }
@@ -84,8 +86,12 @@ impl LoadRules for KafkaLoadRules {
         if skipped > FEW_REVISIONS
             && let Some(mut quorum) = Tables(transaction.state()).quorum()
         {
-            quorum.revision += skipped;
-            if !quorum.raised_to.is_empty() {
+            // A revision from before Kafka's own restore must stay before it.
+            let start = history_start(transaction.state(), PROTOCOL);
+            if quorum.revision >= start {
+                quorum.revision += skipped;
+            }
+            if !quorum.raised_to.is_empty() && quorum.raised_at >= start {
                 quorum.raised_at += skipped;
             }
             transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);

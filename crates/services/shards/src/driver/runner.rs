@@ -105,7 +105,8 @@ impl Runner {
         }
         driver.counters.listings.fetch_add(1, Relaxed);
         let watch = Watch::new(&driver.member, prefix.clone().into(), view.revision());
-        let mut group = Group::new(&self.name, limits(&self.term, &self.name)).compacted_at(local::compacted(&view));
+        let group = Group::new(&self.name, limits(&self.term, &self.name));
+        let mut group = group.with_history_start(local::history_start(&view));
         let mut next = Some(Vec::new());
         while let Some(start) = next {
             let view = Arc::clone(&view);

@@ -26,9 +26,6 @@ use super::workers::Workers;
 use crate::spec::Promotion;
 use crate::values::{Report, Role, Shard};
 
-/// A restore or a load of a backup compacts the history at least so many revisions above the backup's keys.
-const RESTORE_REVISIONS: u64 = 1_000_000_000;
-
 /// All that the rules read, at one revision.
 #[derive(Clone, Copy)]
 pub(super) struct Facts<'a> {
@@ -40,7 +37,8 @@ pub(super) struct Facts<'a> {
     pub(super) retry_revision: u64,
     pub(super) workers: &'a Workers,
     pub(super) revision: u64,
-    pub(super) compacted: u64,
+    /// Keys with a lower revision may come from a backup.
+    pub(super) history_start: u64,
     pub(super) is_stateful: bool,
     /// 0: the spec has removed the shard.
     pub(super) wanted: u8,
@@ -199,7 +197,7 @@ impl<'a> Draft<'a> {
         let may_serve = self.facts.wanted > 0 && self.is_usable(&primary);
         match (self.has_ended(&primary), may_serve) {
             // The history that the backup lacks may have had higher epochs, which other systems remember.
-            (false, true) if self.facts.compacted.saturating_sub(self.written) >= RESTORE_REVISIONS => {
+            (false, true) if self.written < self.facts.history_start => {
                 self.shard.cause = format!("{primary} gets a new epoch: the shard may come from a backup");
                 self.set_primary(Some(&primary));
             }

@@ -80,8 +80,8 @@ pub struct Group {
     /// The revision and the time of the last `advance`.
     revision: u64,
     now_milliseconds: u64,
-    /// etcd's compacted revision when the keys were listed.
-    compacted: u64,
+    /// Keys with a lower revision may come from a backup.
+    history_start: u64,
     /// Whether keys have changed since. They may be a part of a revision, on which nothing may be decided.
     is_advancing: bool,
     /// False for a reader that has listed shards, but no assignments and reports.
@@ -117,7 +117,7 @@ impl Group {
             limits,
             revision: 0,
             now_milliseconds: 0,
-            compacted: 0,
+            history_start: 0,
             is_advancing: true,
             has_reports: true,
             outside_revision: 0,
@@ -138,10 +138,10 @@ impl Group {
         }
     }
 
-    /// Tells a group without keys up to which revision etcd's history is compacted. By that it knows the shards of a restored backup.
+    /// Tells a group without keys that keys below this revision may come from a backup.
     #[must_use]
-    pub fn compacted_at(self, compacted: u64) -> Group {
-        Group { compacted, ..self }
+    pub fn with_history_start(self, history_start: u64) -> Group {
+        Group { history_start, ..self }
     }
 
     /// A group with the keys of one revision, in any order that has `status` before the workers.

@@ -183,7 +183,7 @@ impl Group {
             retry_revision: self.retry_revision,
             workers: &self.workers,
             revision: self.revision,
-            compacted: self.compacted,
+            history_start: self.history_start,
             is_stateful: spec.is_some_and(Spec::is_stateful),
             wanted: spec.map_or(0, |spec| spec.wanted(self.planner.set_name(id.set), id.number)),
             promotion: spec.filter(|it| !it.promote.is_empty()).and_then(|it| it.promote.get(&self.shard_name(id))),

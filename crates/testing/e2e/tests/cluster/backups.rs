@@ -214,6 +214,59 @@ fn a_restore_passes_the_revisions_of_loads_and_of_earlier_restores() {
     etcdctl(&member.etcd, &["get", "key", &format!("--rev={first}")], "").expect("a restart makes no jump");
 }
 
+/// Replaces the only member by one that starts from this backup.
+pub(crate) fn restore_alone(ensemble: &mut Ensemble, backup: &Path) {
+    let member = ensemble.member("m1").clone();
+    ensemble.kill("m1").unwrap();
+    fs::remove_dir_all(&member.data).unwrap();
+    well(&["snapshot", "restore", "--config", text(&member.config), text(backup)]);
+    ensemble.restart("m1").unwrap();
+}
+
+#[test]
+fn no_order_of_restores_recoveries_and_loads_lowers_the_revision() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.member("m1").clone();
+    let config = text(&member.config);
+    let [first, later] = ["first", "later"].map(|name| ensemble.data().join(name));
+    etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
+    well(&["snapshot", "save", "--config", config, text(&first)]);
+    restore_alone(&mut ensemble, &first);
+    etcdctl(&member.etcd, &["put", "key", "later"], "").unwrap();
+    well(&["snapshot", "save", "--config", config, text(&later)]);
+
+    // The first backup knows of no other step, so its restore follows each of them.
+    for step in ["recover", "restore first", "load", "restore first", "restore later", "restore first"] {
+        etcdctl(&member.etcd, &["put", "key", step], "").unwrap();
+        let seen = revision(&member);
+        match step {
+            "restore first" => restore_alone(&mut ensemble, &first),
+            "restore later" => restore_alone(&mut ensemble, &later),
+            "load" => {
+                well(&[
+                    "snapshot",
+                    "load",
+                    "--config",
+                    config,
+                    "--protocol",
+                    "etcd",
+                    "--replace",
+                    "--yes",
+                    text(&later),
+                ]);
+                crate::loading::keys(&member);
+            }
+            _ => {
+                ensemble.kill("m1").unwrap();
+                well(&["member", "recover-majority", "--yes", "--config", config]);
+                ensemble.restart("m1").unwrap();
+            }
+        }
+        let refusal = etcdctl(&member.etcd, &["get", "key", &format!("--rev={seen}")], "").unwrap_err();
+        assert!(format!("{refusal:#}").contains("has been compacted"), "{step}: {refusal:#}");
+    }
+}
+
 /// Runs the program with these bytes in a pipe. Returns its output, or its errors if it fails.
 fn piped(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
     test_kit::wait_until("a run that gets the member's status in time", || match piped_once(arguments, input) {

@@ -12,8 +12,10 @@ use conclave_e2e::workers::python_job;
 use etcd_client::{Client, ConnectOptions, DeleteOptions, GetOptions, Permission};
 use serde_json::{Value, json};
 
+use crate::backups::restore_alone;
 use crate::loading;
 use crate::manual::root;
+use crate::storage::{text, well};
 use group::Group;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,6 +69,34 @@ async fn the_epoch_rises_when_a_backup_brings_back_an_earlier_primary() {
     let group = Group::connect(&ensemble.etcd(), None).await;
     let restored = group.wait("shards/orders-0", |shard| shard["epoch"].as_u64() > lost["epoch"].as_u64()).await;
     assert_eq!(restored["primary"], first);
+}
+
+/// The revision of a restored cluster is close to that of the clock, which no jump passes.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_epoch_rises_after_the_short_jumps_of_a_restored_cluster() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.member("m1").clone();
+    let config = text(&member.config);
+    let [first, later] = ["first", "later"].map(|name| ensemble.data().join(name));
+    well(&["snapshot", "save", "--config", config, text(&first)]);
+    restore_alone(&mut ensemble, &first);
+
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    pair_in_sync(&group).await;
+    well(&["snapshot", "save", "--config", config, text(&later)]);
+    let saved = group.get("shards/orders-0").await;
+
+    well(&["snapshot", "load", "--config", config, "--protocol", "etcd", "--replace", "--yes", text(&later)]);
+    loading::keys(&member);
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let loaded = group.wait("shards/orders-0", |shard| shard["epoch"].as_u64() > saved["epoch"].as_u64()).await;
+
+    restore_alone(&mut ensemble, &later);
+    let group = Group::connect(&ensemble.etcd(), None).await;
+    let restored = group.wait("shards/orders-0", |shard| shard["epoch"].as_u64() > loaded["epoch"].as_u64()).await;
+    for shard in [loaded, restored] {
+        assert!(shard["cause"].as_str().is_some_and(|cause| cause.contains("from a backup")), "{shard}");
+    }
 }
 
 /// A stateful shard `orders-0` whose primary and secondary are in sync. Returns their names and leases.

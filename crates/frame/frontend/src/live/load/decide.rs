@@ -9,7 +9,8 @@ use super::record::{Load, Phase, StagedLease, row_key, staged_count};
 use super::request::{Item, Report, Request};
 use super::{DataUsage, NEEDS_UPGRADE};
 use crate::decisions::{ALL_DATA, Decision, DecisionLog};
-use crate::live::decide::{Importable, REVISIONS_AHEAD};
+use crate::live::decide::Importable;
+use crate::live::new_history;
 use crate::live::request::{RequestId, UNREADABLE};
 use crate::live::{IMPORTS, ImportStatus, LiveImport, Stage};
 
@@ -211,8 +212,7 @@ fn commit(
     target: &Importable,
     backup_revision: u64,
 ) -> Result<(), String> {
-    let revision = transaction.state().revision().max(backup_revision).saturating_add(REVISIONS_AHEAD);
-    imports.advance(transaction, protocol, revision)?;
+    let revision = new_history::begin(imports, transaction, protocol, backup_revision)?;
     target.compact(transaction)?;
     // This ends a live import, and opens ports that wait for one.
     let import = ImportStatus { stage: Stage::Open, revision, position: Vec::new(), id: RequestId::default() };

@@ -32,6 +32,10 @@ impl Protocol for Guarded {
         self.0.cache_tables()
     }
 
+    fn note_restore(&self, transaction: &mut Transaction<'_>) {
+        self.0.note_restore(transaction);
+    }
+
     fn serves_old_revisions(&self) -> bool {
         self.0.serves_old_revisions()
     }

@@ -1,5 +1,8 @@
 //! Loads of Kafka's data, and of other protocols beside them.
 
+use std::sync::Arc;
+
+use frontend::live::LiveImport;
 use frontend::live::load::LoadRules as _;
 use state::LeaseId;
 
@@ -61,6 +64,34 @@ fn revisions_that_another_protocol_skips_are_no_restored_backup() {
     leader.term += 1;
     leader.begin(3002, CLUSTER);
     assert_eq!(leader.tables().quorum().unwrap().epoch, epoch + 1);
+}
+
+#[test]
+fn a_restore_with_a_short_jump_raises_the_epochs_once_though_another_protocol_skips_revisions() {
+    let mut leader = Leader::new(Rules::default(), CLUSTER);
+    let imports = LiveImport::new(&[Arc::new(leader.kafka.clone())]);
+    leader.state = State::new(&[&SPECS[..], imports.tables()].concat());
+    leader.begin(3001, CLUSTER);
+    let epoch = leader.tables().quorum().unwrap().epoch;
+
+    leader.state.begin_new_history(1);
+    let mut transaction = leader.state.begin(0);
+    imports.note_restore(&mut transaction);
+    transaction.finish();
+
+    // Too few to look like a restore by themselves.
+    let skipped = SKIPPED / 100;
+    let revision = leader.state.revision();
+    let mut transaction = leader.state.begin(0);
+    transaction.advance(revision + skipped).unwrap();
+    KafkaLoadRules.note_skipped_revisions(&mut transaction, skipped);
+    transaction.finish();
+
+    for elections in 1..=2 {
+        leader.term += 1;
+        leader.begin(3002, CLUSTER);
+        assert_eq!(leader.tables().quorum().unwrap().epoch, epoch + 100_000 + elections);
+    }
 }
 
 #[test]
