@@ -41,7 +41,11 @@ pub(crate) struct PendingEvents {
 pub(super) enum Source {
     ChangeBatch(ChangeBatch, Range<usize>),
     /// All of `revision` in a range of keys: too many to be gathered.
-    History(Arc<State>, KeyRange),
+    History {
+        state: Arc<State>,
+        revision: u64,
+        range: KeyRange,
+    },
 }
 
 /// About the bytes of the event of a change, and of its notice.
@@ -77,7 +81,7 @@ impl PendingEvents {
     pub(super) fn shared_events(&self) -> impl Iterator<Item = &Bytes> {
         let own = match &self.source {
             Source::ChangeBatch(notices, own) => &notices[own.clone()],
-            Source::History(..) => &[],
+            Source::History { .. } => &[],
         };
         own.iter().filter_map(move |(_, notice)| self.lens_at(notice.revision).event(notice, || first_of(own, notice)))
     }
@@ -104,10 +108,10 @@ impl PendingEvents {
                 let own = &notices[own.clone()];
                 Box::new(own.iter().map(|(_, notice)| self.event(notice, || first_of(own, notice))))
             }
-            Source::History(state, range) => {
+            Source::History { state, revision, range } => {
                 let changes = || {
-                    let changes = history(state, self.revision).into_iter().flatten();
-                    changes.take_while(|change| change.revision == self.revision)
+                    let changes = history(state, *revision).into_iter().flatten();
+                    changes.take_while(|change| change.revision == *revision)
                 };
                 Box::new(changes().map(move |change| {
                     let first = || changes().find(|other| other.table == KEYS && other.key == change.key);

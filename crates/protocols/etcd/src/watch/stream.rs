@@ -7,6 +7,8 @@
 //! - A watch is *behind* while `next < live_from`, and stands in [`UnsyncedWatches`] just then: history shows it the revisions in
 //!   between, and what arrives live in the meantime is left to history as well (`live_from` moves up). So nothing is
 //!   buffered for it.
+//! - No header names a revision below an earlier one. Live changes name their own revision, so `live_from` lies behind the
+//!   revision that the creation or a piece of history has named. Only the end by a compaction names no revision, as in etcd.
 //! - A response holds whole revisions; what is cut for its size is marked as fragments of one response.
 //! - Tokens are never used twice, so what still arrives for a cancelled watch means nothing to anybody.
 
@@ -139,6 +141,8 @@ pub(crate) struct Stream {
     next_token: u64,
     next_id: i64,
     outbox: VecDeque<QueuedResponse>,
+    /// The revision of the last changes that arrived live.
+    delivered: u64,
     progress_asked: bool,
     /// The key of the limit that has refused a watch, until the task takes it.
     pub(super) exceeded_limit: Option<&'static str>,
@@ -158,6 +162,7 @@ impl Stream {
             next_token: 0,
             next_id: 0,
             outbox: VecDeque::new(),
+            delivered: 0,
             progress_asked: false,
             exceeded_limit: None,
         }
@@ -241,7 +246,7 @@ impl Stream {
             event_filter: EventFilter::new(&request.filters, request.prev_kv),
             start,
             next: start,
-            live_from: u64::MAX,
+            live_from: 0,
             notify: request.progress_notify,
             heard: false,
             fragment: request.fragment,
@@ -274,7 +279,7 @@ impl Stream {
         }
         let created = WatchResponse { created: true, ..response(watch.id, now) };
         self.outbox.push_back(QueuedResponse::Response(created));
-        self.announced(token, live_from);
+        self.announced(token, live_from.max(now + 1));
     }
 
     /// The feed lost the watch's place; `from_revision` is the first revision it did not deliver. If the watch still
@@ -294,7 +299,7 @@ impl Stream {
 
     fn announced(&mut self, token: u64, live_from: u64) {
         let Some(watch) = self.watches.get_mut(&token) else { return };
-        watch.live_from = live_from;
+        watch.live_from = watch.live_from.max(live_from);
         self.place(token);
     }
 
@@ -318,6 +323,7 @@ impl Stream {
 
     /// All changes of one revision that concern this stream, each with the token of a watch.
     pub(crate) fn deliver(&mut self, revision: u64, mut changes: Vec<(u64, Arc<Notice>)>) {
+        self.delivered = revision;
         // Stable: the changes of one watch keep their order.
         changes.sort_by_key(|(token, _)| *token);
         let changes = Arc::new(changes);
@@ -355,33 +361,35 @@ impl Stream {
     /// A step that is `frugal` gathers only a few changes. Returns also about the bytes that the step holds until its responses are sent.
     pub(crate) fn catch_up(&mut self, state: &State, frugal: bool) -> (Vec<u64>, usize) {
         self.skip_unchanged(state);
-        let behind = self.behind.below(u64::MAX);
-        let live_from = behind.iter().filter_map(|token| Some(self.watches.get(token)?.live_from)).max().unwrap_or(0);
         let wants = |token: u64, revision: u64| {
             let watch = self.watches.get(&token)?;
-            (watch.next..watch.live_from).contains(&revision).then_some((watch.event_filter, &watch.range))
+            (revision >= watch.next).then_some((watch.event_filter, &watch.range))
         };
         let few = StreamLimits { gathered_changes: FRUGAL_CHANGES, batch_bytes: FRUGAL_BYTES, ..self.limits };
         let limits = if frugal { few } else { self.limits };
-        let Ok(mut walk) = self.behind.walk(state, live_from, &limits, wants) else {
+        let Ok(mut walk) = self.behind.walk(state, &limits, wants) else {
             return (self.cancel_whose_history_is_gone(state), 0);
         };
         let compacted = compacted(state);
+        let now = state.revision();
         let mut shared = None;
         for token in self.behind.below(walk.until) {
             let watch = self.watches.get_mut(&token).expect("a watch that is gone is not behind");
             self.behind.remove(watch.next, token, &watch.range);
-            watch.next = walk.until.min(watch.live_from);
-            let large = walk.large.get(&token).copied();
+
+            // The header names the present, so that the client sees how far it is behind. History then owes it all up to there.
             if let Some(notices) = walk.notices.remove(&token) {
                 let all = 0..notices.len();
-                let revision = large.unwrap_or(watch.next) - 1;
-                self.outbox.extend(watch.owed(token, revision, compacted, Source::ChangeBatch(Arc::new(notices), all)));
+                watch.live_from = watch.live_from.max(now + 1);
+                self.outbox.extend(watch.owed(token, now, compacted, Source::ChangeBatch(Arc::new(notices), all)));
             }
-            if let Some(revision) = large {
+            if let Some(&revision) = walk.large.get(&token) {
                 let state = Arc::clone(shared.get_or_insert_with(|| Arc::new(state.clone())));
-                self.outbox.extend(watch.owed(token, revision, compacted, Source::History(state, watch.range.clone())));
+                let source = Source::History { state, revision, range: watch.range.clone() };
+                self.outbox.extend(watch.owed(token, now, compacted, source));
             }
+
+            watch.next = walk.until.min(watch.live_from);
             self.place(token);
         }
         (Vec::new(), walk.changes * CHANGE_BYTES + walk.bytes.min(limits.batch_bytes))
@@ -448,6 +456,10 @@ impl Stream {
             return;
         }
         self.progress_asked = false;
+
+        // Newer changes can arrive while the task waits for `now`. They come in order, so none before them is missing.
+        // A client resumes behind the revision named here, and would get their events twice after an older one.
+        let now = now.max(self.delivered);
         if !self.watches.is_empty() && self.watches.values().all(|watch| watch.start <= now) {
             self.outbox.push_back(QueuedResponse::Response(response(NO_WATCH, now)));
         }
@@ -522,7 +534,13 @@ impl Stream {
     /// A response cannot be sent. Its watch ends, and none of its later events is sent either.
     pub(crate) fn give_up(&mut self, failed: &PendingEvents, cancel_reason: String, now: u64) {
         self.outbox.retain(|owed| !matches!(owed, QueuedResponse::Events { due, .. } if due.token == failed.token));
-        self.forget(failed.token);
+        if self.forget(failed.token).is_none() {
+            // The watch has ended meanwhile. This cancellation replaces the one that waits, which names an older revision.
+            let is_its_end = |owed: &QueuedResponse| matches!(owed, QueuedResponse::Response(end) if end.canceled && end.watch_id == failed.id);
+            if let Some(place) = self.outbox.iter().position(is_its_end) {
+                self.outbox.remove(place);
+            }
+        }
         // First, so that no progress is told beyond the events that are missing.
         let cancelled = WatchResponse { canceled: true, cancel_reason, ..response(failed.id, now) };
         self.outbox.push_front(QueuedResponse::Response(cancelled));

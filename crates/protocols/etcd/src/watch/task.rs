@@ -344,8 +344,8 @@ impl<'d> Session<'d> {
         self.stream.tick(now);
     }
 
-    /// Takes in everything up to the present, which is returned. What it adds to the outbox is bounded by what the
-    /// mailbox may hold.
+    /// Takes in everything up to the present, which is returned, and perhaps newer changes. What it adds to the outbox is
+    /// bounded by what the mailbox may hold.
     async fn settle(&mut self) -> u64 {
         let now = self.now();
         self.mailbox.settled(now).await;

@@ -32,7 +32,7 @@ const FEW_CHANGES: usize = 4;
 /// A piece of history that was read.
 #[derive(Default)]
 pub(super) struct Walk {
-    /// The changes that concern each watch, by its token.
+    /// The changes that concern each watch, by its token. Each watch of `large` is here too, perhaps without a change.
     pub(super) notices: BTreeMap<u64, Vec<(u64, Arc<Notice>)>>,
     /// The watches whose changes of the last revision were not gathered, and that revision.
     pub(super) large: BTreeMap<u64, u64>,
@@ -75,7 +75,7 @@ impl UnsyncedWatches {
         self.places.range(..(until, 0)).map(|(_, token)| *token).collect()
     }
 
-    /// Reads a bounded piece of history, from where the last of the watches is up to `live_from`. `wants` says how a watch
+    /// Reads a bounded piece of history, from where the last of the watches is. `wants` says how a watch
     /// looks at a revision and what it watches, if it is to be shown that revision from here.
     ///
     /// It ends between revisions. In one that is too large, it stops gathering for the watches with many changes. The caller must
@@ -86,7 +86,6 @@ impl UnsyncedWatches {
     pub(super) fn walk<'w>(
         &mut self,
         state: &State,
-        live_from: u64,
         limits: &StreamLimits,
         wants: impl Fn(u64, u64) -> Option<(EventFilter, &'w KeyRange)>,
     ) -> Result<Walk, HistoryError> {
@@ -99,7 +98,7 @@ impl UnsyncedWatches {
                     || walk.bytes >= limits.batch_bytes
                     || walk.changes >= limits.gathered_changes
                     || scanned >= limits.scan_changes;
-                if full || change.revision >= live_from || !walk.large.is_empty() {
+                if full || !walk.large.is_empty() {
                     walk.until = change.revision;
                     break;
                 }

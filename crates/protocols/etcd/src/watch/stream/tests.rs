@@ -2,6 +2,7 @@
 //! member's mailbox behaves: what is announced arrives live from a revision on, late, or is lost.
 
 mod large;
+mod order;
 
 use std::collections::BTreeMap;
 
@@ -220,7 +221,7 @@ fn a_watch_from_the_past_is_shown_history_in_whole_revisions() {
     bench.create(watch("a", "c", 1));
     bench.catch_up_all();
     // Five changes are looked at in one go, but a revision is never torn.
-    assert_eq!(bench.read(), ["0@6+", "0@3 a=1/2 b=1/2 a=2/3", "0@6 b=2/5 b=3/6"]);
+    assert_eq!(bench.read(), ["0@6+", "0@6 a=1/2 b=1/2 a=2/3", "0@6 b=2/5 b=3/6"]);
 }
 
 #[test]
@@ -240,10 +241,7 @@ fn what_arrives_while_a_watch_is_behind_comes_after_its_history() {
     bench.put("a", "9");
     bench.dispatch_all();
     let lines = bench.read();
-    assert_eq!(
-        lines,
-        ["0@7+", "0@4 a=1/2 a=2/3 a=3/4", "0@7 a=4/5 a=5/6 a=6/7", "0@8 a=7/8", "0@9 a=8/9", "0@10 a=9/10"]
-    );
+    assert_eq!(lines, ["0@7+", "0@8 a=1/2 a=2/3 a=3/4", "0@9 a=4/5 a=5/6 a=6/7", "0@9 a=7/8 a=8/9", "0@10 a=9/10"]);
 }
 
 #[test]
@@ -281,7 +279,7 @@ fn lost_places_are_found_again_in_history() {
     bench.put("a", "4");
     bench.catch_up_all();
     bench.dispatch_all();
-    assert_eq!(bench.read(), ["0@1+", "0@2 a=1/2", "0@4 a=2/3 a=3/4", "0@5 a=4/5"]);
+    assert_eq!(bench.read(), ["0@1+", "0@2 a=1/2", "0@5 a=2/3 a=3/4 a=4/5"]);
 }
 
 #[test]
@@ -342,7 +340,7 @@ fn a_resumed_watch_of_few_keys_skips_the_changes_of_other_keys() {
 
     (0..2).for_each(|_| bench.catch_up());
     assert!(!bench.stream.is_behind());
-    assert_eq!(bench.read(), ["0@2004+", "1@2004+", "2@2004+", "0@1007 a=1/1003", "1@2004 !b1/2004"]);
+    assert_eq!(bench.read(), ["0@2004+", "1@2004+", "2@2004+", "0@2004 a=1/1003", "1@2004 !b1/2004"]);
 }
 
 /// The index has lost that deletion, but a watch from the compacted revision must still get it.
@@ -547,6 +545,9 @@ enum Step {
     Cancel(i64),
     Dispatch(bool),
     CatchUp,
+    /// The stream reads the present revision, and waits for it. Meanwhile these further writes are delivered.
+    Progress(usize),
+    Tick(usize),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -556,12 +557,14 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0i64..4).prop_map(Step::Cancel),
         6 => proptest::bool::weighted(0.2).prop_map(Step::Dispatch),
         3 => Just(Step::CatchUp),
+        1 => (0usize..3).prop_map(Step::Progress),
+        1 => (0usize..3).prop_map(Step::Tick),
     ]
 }
 
 proptest! {
     /// However requests, changes, losses and catching up interleave: each watch that lives to the end was shown all
-    /// changes of its range from its start on, in order, whole revisions at a time, once.
+    /// changes of its range from its start on, in order, whole revisions at a time, once. None of its responses went back.
     #[test]
     fn no_gap_no_duplicate_no_torn_revision(steps in proptest::collection::vec(step(), 1..80)) {
         let mut bench = Bench::new(StreamLimits { watches: 8, batch_events: 2, scan_changes: 3, ..LIMITS });
@@ -580,7 +583,7 @@ proptest! {
                     let request = WatchCreateRequest {
                         key: vec![b'a' + key].into(),
                         range_end: if end == 0 { Bytes::new() } else { vec![b'a' + end].into() },
-                        start_revision: signed(start), prev_kv,
+                        start_revision: signed(start), prev_kv, progress_notify: true,
                         ..WatchCreateRequest::default()
                     };
                     let range = KeyRange::new(request.key.clone(), request.range_end.clone());
@@ -598,13 +601,23 @@ proptest! {
                 }
                 Step::Dispatch(lose) => bench.dispatch(lose),
                 Step::CatchUp => bench.catch_up(),
+                Step::Progress(writes) => {
+                    let now = order::settle(&mut bench, writes);
+                    bench.stream.ask_progress();
+                    bench.stream.progress(now);
+                }
+                Step::Tick(writes) => {
+                    let now = order::settle(&mut bench, writes);
+                    bench.stream.tick(now);
+                }
             }
         }
         bench.dispatch_all();
         bench.catch_up_all();
         responses.extend(std::iter::from_fn(|| bench.stream.pop()));
         for (id, (range, start, since)) in lives {
-            let shown: Vec<&WatchResponse> = responses[since..].iter().filter(|response| response.watch_id == id).collect();
+            order::check(id, &responses[since - 1..]);
+            let shown: Vec<&WatchResponse> = responses[since..].iter().filter(|response| response.watch_id == id && !response.events.is_empty()).collect();
             let events: Vec<(u64, bool, Vec<u8>)> = shown.iter().flat_map(|response| events_of(response)).map(|event| {
                 let kv = event.kv.as_ref().unwrap();
                 (u64::try_from(kv.mod_revision).unwrap(), event.r#type() == EventType::Put, kv.key.to_vec())

@@ -153,6 +153,16 @@ fn a_watch_whose_response_fits_no_message_is_cancelled_and_the_others_go_on() {
 }
 
 #[test]
+fn a_cancelled_watch_whose_last_response_fits_no_message_ends_once() {
+    let mut bench = Bench::new(StreamLimits { whole_bytes: 1000, ..LIMITS });
+    bench.create(watch("k", "l", 0));
+    put_and_delete(&mut bench, 100, "v");
+    bench.dispatch_all();
+    bench.cancel(0);
+    assert_eq!(lines(bench.stream, Sizes { message_bytes: 1000, ..SIZES }), ["0@1+", "0@0- (too large)"]);
+}
+
+#[test]
 fn events_that_are_encoded_in_place_are_the_bytes_of_their_response() {
     let stream = || {
         let mut bench = Bench::new(LIMITS);
