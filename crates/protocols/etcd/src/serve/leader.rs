@@ -32,8 +32,7 @@ pub(super) async fn required(State(shared): State<Shared>, request: Request, nex
 }
 
 /// Calls that show nothing of the state, or that wait for it by themselves to say why they fail.
-const UNGUARDED: [&str; 4] =
-    ["/grpc.", "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot", "/etcdserverpb.KV/Range"];
+const UNGUARDED: [&str; 3] = ["/grpc.", "/etcdserverpb.Maintenance/Snapshot", "/etcdserverpb.KV/Range"];
 
 /// Lets a call wait until a member that starts has caught up. Before that, its keys, users and roles are those of the past.
 pub(super) async fn caught_up(State(shared): State<Shared>, request: Request, next: Next) -> Response {

@@ -125,6 +125,16 @@ async fn a_watch_that_waited_in_vain_for_the_first_leader_is_refused() {
     pair.first.stop().await;
 }
 
+/// Its state is empty until a leader has told it which entries are committed.
+#[tokio::test]
+async fn a_member_that_has_not_caught_up_refuses_status() {
+    let limits = node::Limits { request_timeout: Duration::from_millis(100), ..patient_limits() };
+    let pair = Pair::begin(patient_options(), limits).await;
+    let refused = within(MaintenanceClient::new(pair.connect().await).status(StatusRequest {})).await.unwrap_err();
+    assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "etcdserver: no leader"));
+    pair.first.stop().await;
+}
+
 #[tokio::test]
 async fn a_call_that_takes_longer_than_its_client_allows_is_late_and_not_cancelled() {
     let pair = Pair::begin(patient_options(), patient_limits()).await;
