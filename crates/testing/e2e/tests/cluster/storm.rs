@@ -13,6 +13,7 @@ async fn no_lease_and_no_event_is_lost_in_a_storm() {
         ttl: Duration::from_secs(10),
         silence: WAIT_TIMEOUT,
         watchers: 600,
+        checks_order: true,
         rooms: 60,
         connections: 18,
         writers: 16,

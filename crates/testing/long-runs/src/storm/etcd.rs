@@ -41,7 +41,18 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     let ensemble = Ensemble::start_as_shipped(3, &[])?;
     run(
         ensemble,
-        Size { leases, ttl, silence, watchers, rooms, connections, writers, pause: Duration::ZERO, burst },
+        Size {
+            leases,
+            ttl,
+            silence,
+            watchers,
+            checks_order: true,
+            rooms,
+            connections,
+            writers,
+            pause: Duration::ZERO,
+            burst,
+        },
         say,
     )
     .await

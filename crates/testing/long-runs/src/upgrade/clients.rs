@@ -23,6 +23,7 @@ fn size(ttl: Duration) -> Size {
         ttl,
         silence: WAIT_TIMEOUT,
         watchers: 100,
+        checks_order: false,
         rooms: 20,
         connections: 6,
         writers: 3,

@@ -45,6 +45,8 @@ pub struct Size {
     pub silence: Duration,
     /// Watches.
     pub watchers: usize,
+    /// The watchers ask for progress during the writes, and check that no response goes back. Older members fail that.
+    pub checks_order: bool,
     /// Prefixes that are written to; the watchers are spread over them.
     pub rooms: usize,
     /// Connections on which leases and watchers live; each has one stream of either kind.

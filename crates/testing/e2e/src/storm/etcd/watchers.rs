@@ -1,12 +1,14 @@
 //! Clients that watch and write down the revision of each event. A stream that ends is opened again on the next member, each
-//! watch from the revision behind the last that it was told. In the end the member is asked how far the stream is: once it
-//! says that it is beyond the last write, all must have been told.
+//! watch from the revision behind the last that it was told. The member is asked how far the stream is, again and again:
+//! once it says that it is beyond the last write, all must have been told.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::MissedTickBehavior;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
@@ -23,6 +25,9 @@ use crate::etcd::wire::mvccpb::event::EventType;
 
 /// The id in responses that concern all watches of a stream.
 const ALL: i64 = -1;
+
+/// The time between two requests for progress on one stream.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a watcher was told: its room, and the revisions of all events in their order.
 type Events = (usize, Vec<i64>);
@@ -47,7 +52,8 @@ impl Watchers {
                 next: first,
                 told: Vec::new(),
             });
-            let listener = Listener { watches: watches.collect(), ready: Some(ready.clone()) };
+            let listener =
+                Listener { watches: watches.collect(), checks_order: size.checks_order, ready: Some(ready.clone()) };
             tasks.push(tokio::spawn(listener.listen(Link::new(members, number), last.subscribe())));
         }
         drop(ready);
@@ -90,6 +96,7 @@ impl Watcher {
 /// One stream's watches.
 struct Listener {
     watches: Vec<Watcher>,
+    checks_order: bool,
     /// Let go when all watches were there for the first time.
     ready: Option<mpsc::Sender<()>>,
 }
@@ -116,29 +123,35 @@ impl Listener {
         let Ok(responses) = client.watch(ReceiverStream::new(stream)).await else { return Ok(false) };
         let mut responses = responses.into_inner();
         let mut created = 0;
-        let mut asked = false;
+        let mut order = Order { named: vec![0; self.watches.len()], progress: 0 };
+        let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let all_there = created == self.watches.len();
             if all_there {
                 self.ready = None;
             }
             let goal = *last.borrow_and_update();
-            if all_there && goal > 0 && !asked {
-                let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
-                asked = requests.send(pb::WatchRequest { request_union: Some(progress) }).await.is_ok();
-            }
             let response = tokio::select! {
                 response = responses.message() => response,
                 changed = last.changed() => { changed?; continue },
+                _ = ticks.tick(), if all_there && (goal > 0 || self.checks_order) => {
+                    // A full channel has requests enough, and the next response tells the end of the stream.
+                    let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
+                    let _ = requests.try_send(pb::WatchRequest { request_union: Some(progress) });
+                    continue;
+                }
             };
             let Ok(Some(response)) = response else { return Ok(false) };
             created += usize::from(response.created);
+            if self.checks_order && !response.canceled {
+                order.check(&response)?;
+            }
             if response.watch_id == ALL {
                 ensure!(!response.canceled, "a watch was refused: {}", response.cancel_reason);
                 if goal > 0 && revision_of(&response) >= goal {
                     return Ok(true);
                 }
-                asked = false;
             } else {
                 self.take(&response)?;
             }
@@ -155,6 +168,39 @@ impl Listener {
         let number = usize::try_from(response.watch_id - 1)?;
         let watch = self.watches.get_mut(number).context("a response for nobody's watch")?;
         response.events.iter().try_for_each(|event| watch.take(event))
+    }
+}
+
+/// The revisions that the responses of one stream have named.
+struct Order {
+    /// The last one for each watch, by its number.
+    named: Vec<i64>,
+    /// The last one for all watches.
+    progress: i64,
+}
+
+impl Order {
+    /// No response goes back behind an earlier one of its watch, and each event lies between the last progress and its header.
+    fn check(&mut self, response: &pb::WatchResponse) -> anyhow::Result<()> {
+        let id = response.watch_id;
+        let revision = revision_of(response);
+        let progress = self.progress;
+        if id == ALL {
+            let newest = self.named.iter().copied().fold(progress, i64::max);
+            ensure!(revision >= newest, "progress names revision {revision} after a response with {newest}");
+            self.progress = revision;
+            return Ok(());
+        }
+
+        let named = self.named.get_mut(usize::try_from(id - 1)?).context("a response for nobody's watch")?;
+        ensure!(revision >= *named, "a response of watch {id} names revision {revision} after {named}");
+        *named = revision;
+
+        for changed in response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision)) {
+            ensure!(changed > progress, "watch {id} gets an event of revision {changed} after progress {progress}");
+            ensure!(changed <= revision, "watch {id} gets an event of revision {changed} with a header of {revision}");
+        }
+        Ok(())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The watches of a step: opened on one stream, followed by writes, and closed when everything was told.
 //!
 //! How events are spread over responses is a server's own business; what is compared is the sequence of events of each
-//! watch, and what is promised of responses: whole revisions, in order.
+//! watch, and what is promised of responses: whole revisions, in order, and no header below an earlier one.
 //!
 //! The end is known by a key of its own. A watch on it sees it written after everything else, so whoever was up to date was
 //! told everything by then. Watches that catch up are served by the real server in rounds of their own, all in each round:
@@ -162,6 +162,8 @@ struct Events {
     watches: BTreeMap<i64, Vec<Answer>>,
     /// By id: the revision of the last event, and whether more of its response is to come.
     last: BTreeMap<i64, (i64, bool)>,
+    /// By id: the revision in the last header.
+    named: BTreeMap<i64, i64>,
 }
 
 impl Events {
@@ -175,6 +177,13 @@ impl Events {
             self.cancelled.push(response.watch_id);
             let compacted = side.alike(response.compact_revision);
             words.push(format!("cancelled {:?} compacted {compacted}", response.cancel_reason));
+        }
+        // The end by a compaction names no revision.
+        if let Some(header) = &response.header
+            && !response.canceled
+            && self.named.insert(response.watch_id, header.revision) > Some(header.revision)
+        {
+            words.push("a header went back".to_owned());
         }
         let (last, torn) = self.last.get(&response.watch_id).copied().unwrap_or((0, false));
         if let Some(first) = response.events.first().and_then(|event| event.kv.as_ref())
