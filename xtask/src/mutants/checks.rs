@@ -1,15 +1,17 @@
 //! The programs that may notice a known bug, and what their outputs say. Each is built once, from the copy of the source with
 //! all the bugs in it; the environment chooses one, or none.
 
+use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::Context as _;
 use rustix::process::Signal;
+use serde_json::Value;
 use tokio::process::Command;
 
-use super::patch::Simulation;
+use super::patch::{Mutant, Simulation, Test};
 
 /// The variable that puts one known bug in.
 const CHOICE: &str = "CONCLAVE_MUTANT";
@@ -45,47 +47,67 @@ pub(super) enum Verdict {
 /// The programs with all the bugs in them.
 pub(super) struct Checks {
     copy: PathBuf,
-    tests: PathBuf,
+    /// The scripts and the walker, and then the model check and the simulator. Each is missing if no bug needs it.
+    tests: Option<PathBuf>,
     more: Option<(PathBuf, PathBuf)>,
+    /// The programs with the tests of the packages that patches name.
+    packages: BTreeMap<String, Vec<TestProgram>>,
+}
+
+/// A program of tests, and the folder of its package, in which Cargo would run it.
+struct TestProgram {
+    path: PathBuf,
+    folder: PathBuf,
 }
 
 impl Checks {
-    /// Builds the scripts and the walker, and unless `only_scripts` the model check and the simulator, from the copy.
-    pub(super) async fn build(copy: PathBuf, only_scripts: bool) -> anyhow::Result<Self> {
+    /// Builds the programs that these bugs need, from the copy. With `only_scripts`, neither the model check nor the simulator.
+    pub(super) async fn build(copy: PathBuf, mutants: &[Mutant], only_scripts: bool) -> anyhow::Result<Self> {
         // The scripts run in less time than optimising takes.
         let profile = if only_scripts { "dev" } else { "test" };
-        let tests = ["test", "--profile", profile, "--package", "conclave-raft", "--lib", "--no-run"];
-        let tests = built(&copy, &tests).await?;
-        let tests = tests.into_iter().next().context("cargo named no program of tests")?;
-        let more = if only_scripts {
-            None
-        } else {
-            let build = [
-                "build",
-                "--profile",
-                "test",
-                "--all-features",
-                "--package",
-                "conclave-sim",
-                "--package",
-                "conclave-model",
-            ];
-            let programs = built(&copy, &build).await?;
-            let named = |name: &str| programs.iter().find(|path| path.ends_with(name)).cloned();
-            Some((named("conclave-model").context("no model")?, named("conclave-sim").context("no simulator")?))
-        };
-        Ok(Self { copy, tests, more })
+        let mut tests = None;
+        if mutants.iter().any(Mutant::is_in_core) {
+            let build = ["test", "--profile", profile, "--package", "conclave-raft", "--lib", "--no-run"];
+            tests = built(&copy, &build).await?.iter().find_map(program);
+        }
+
+        let mut more = None;
+        if !only_scripts && mutants.iter().any(|mutant| mutant.is_in_core() || mutant.needs_simulator()) {
+            let build = ["build", "--profile", "test", "--all-features", "-pconclave-sim", "-pconclave-model"];
+            let messages = built(&copy, &build).await?;
+            let named = |name: &str| messages.iter().filter_map(program).find(|path| path.ends_with(name));
+            more = Some((named("conclave-model").context("no model")?, named("conclave-sim").context("no simulator")?));
+        }
+
+        let mut packages = BTreeMap::new();
+        for Test { package, .. } in mutants.iter().filter_map(|mutant| mutant.test.as_ref()) {
+            let messages = built(&copy, &["test", "--profile", profile, "--package", package, "--no-run"]).await?;
+            packages.insert(package.clone(), messages.iter().filter_map(test_program).collect());
+        }
+        Ok(Self { copy, tests, more, packages })
+    }
+
+    /// The tests that a patch names, until a program fails.
+    pub(super) async fn test(&self, mutant: Option<&str>, test: &Test) -> anyhow::Result<Verdict> {
+        for TestProgram { path, folder } in self.packages.get(&test.package).context("the tests were not built")? {
+            let mut command = self.command(path, mutant);
+            let verdict = judge(command.current_dir(folder).arg(&test.filter), noticed_by_tests).await?;
+            if verdict != Verdict::Nothing {
+                return Ok(verdict);
+            }
+        }
+        Ok(Verdict::Nothing)
     }
 
     /// All golden scripts.
     pub(super) async fn scripts(&self, mutant: Option<&str>) -> anyhow::Result<Verdict> {
-        let mut command = self.command(&self.tests, mutant);
+        let mut command = self.command(self.tests.as_ref().context("the scripts were not built")?, mutant);
         judge(command.arg("tests::scripts"), noticed_by_scripts).await
     }
 
     /// The seeded walker, until a seed notices something.
     pub(super) async fn walker(&self, mutant: Option<&str>, seeds: u64) -> anyhow::Result<Verdict> {
-        let mut command = self.command(&self.tests, mutant);
+        let mut command = self.command(self.tests.as_ref().context("the scripts were not built")?, mutant);
         command.arg("tests::walker::the_ensemble_is_safe").env("CONCLAVE_RAFT_SEEDS", seeds.to_string());
         judge(&mut command, noticed_by_walker).await
     }
@@ -155,8 +177,8 @@ async fn judge(command: &mut Command, place_in: fn(&str) -> String) -> anyhow::R
     Ok(Verdict::Noticed { place: place_in(&output), output })
 }
 
-/// Builds with the known bugs in, and tells the programs that came of it.
-async fn built(copy: &Path, arguments: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
+/// Builds with the known bugs in, and returns Cargo's messages.
+async fn built(copy: &Path, arguments: &[&str]) -> anyhow::Result<Vec<Value>> {
     let output = Command::new("cargo")
         .args(arguments)
         .arg("--message-format=json-render-diagnostics")
@@ -170,13 +192,27 @@ async fn built(copy: &Path, arguments: &[&str]) -> anyhow::Result<Vec<PathBuf>> 
         .context("cargo cannot be started")?;
     anyhow::ensure!(output.status.success(), "cargo {} failed", arguments.join(" "));
     let lines = String::from_utf8_lossy(&output.stdout).into_owned();
-    Ok(lines.lines().filter_map(program).collect())
+    Ok(lines.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
-/// The program that a line of cargo's messages tells of.
-fn program(line: &str) -> Option<PathBuf> {
-    let message: serde_json::Value = serde_json::from_str(line).ok()?;
-    message.get("executable")?.as_str().map(PathBuf::from)
+/// The program that a message of Cargo tells of.
+fn program(message: &Value) -> Option<PathBuf> {
+    message["executable"].as_str().map(PathBuf::from)
+}
+
+/// The same, if it has tests.
+fn test_program(message: &Value) -> Option<TestProgram> {
+    if message["profile"]["test"] != true {
+        return None;
+    }
+    let folder = Path::new(message["manifest_path"].as_str()?).parent()?.to_owned();
+    Some(TestProgram { path: program(message)?, folder })
+}
+
+/// The name of the first test that failed.
+fn noticed_by_tests(said: &str) -> String {
+    let failed = said.lines().find_map(|line| line.strip_prefix("test ")?.strip_suffix(" ... FAILED"));
+    failed.unwrap_or("failed").to_owned()
 }
 
 /// How many scripts show something else, and one of them.
@@ -235,7 +271,7 @@ fn noticed_by_recovery(said: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Path, Verdict, judge, limited};
-    use super::{noticed_by_model, noticed_by_scripts, noticed_by_simulator, noticed_by_walker};
+    use super::{noticed_by_model, noticed_by_scripts, noticed_by_simulator, noticed_by_tests, noticed_by_walker};
 
     async fn verdict(script: &str) -> Verdict {
         judge(limited(Path::new("sh"), 1).args(["-c", script]), noticed_by_simulator).await.unwrap()
@@ -258,6 +294,7 @@ mod tests {
         assert_eq!(noticed_by_walker("no walk ever saw: crash"), "coverage");
         let model = "votes: three members\n    bounds: x\n    BROKEN: one leader per term\nInitial state";
         assert_eq!(noticed_by_model(model), "votes: one leader per term");
+        assert_eq!(noticed_by_tests("test a::good ... ok\ntest a::bad ... FAILED\n"), "a::bad");
         assert_eq!(noticed_by_simulator("seed 17, after 3s: two leaders\nrepeat"), "17");
     }
 }

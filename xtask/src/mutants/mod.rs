@@ -9,7 +9,7 @@
 //!
 //! The golden scripts must find every bug of the consensus core, and the small world that a patch names must find it too.
 //! The simulator must find every other bug, and each bug that the invariants in `ARCHITECTURE.md` name. It runs the
-//! ensemble's seeds, or the simulation that the patch names.
+//! ensemble's seeds, or the simulation that the patch names. Outside the simulator's reach, a patch names a test instead.
 //! Any check that finds something wrong without a bug fails the command.
 
 mod checks;
@@ -62,6 +62,7 @@ struct Row {
     walker: Option<Verdict>,
     model: Option<Verdict>,
     simulator: Option<Verdict>,
+    test: Option<Verdict>,
 }
 
 /// See the file's head.
@@ -72,10 +73,10 @@ pub(crate) async fn run(root: PathBuf, wishes: Wishes) -> anyhow::Result<ExitCod
         mutant.breaks_invariant = page.contains(&format!("(xtask/mutants/{}.patch)", mutant.name));
     }
     let copy = copy::made(&root, &mutants)?;
-    let checks = Arc::new(Checks::build(copy, wishes.scripts).await?);
-    let began = Instant::now();
     let is_wanted = |mutant: &Mutant| mutant.name.contains(&wishes.only) && (mutant.is_in_core() || !wishes.scripts);
     let mutants: Vec<Mutant> = mutants.into_iter().filter(is_wanted).collect();
+    let checks = Arc::new(Checks::build(copy, &mutants, wishes.scripts).await?);
+    let began = Instant::now();
     look_without(&checks, &wishes, &mutants).await?;
 
     let places = std::thread::available_parallelism().map_or(1, usize::from);
@@ -119,6 +120,9 @@ async fn look_without(checks: &Checks, wishes: &Wishes, mutants: &[Mutant]) -> a
     for simulation in mutants.iter().filter_map(|mutant| wishes.simulation(mutant)).collect::<BTreeSet<_>>() {
         ensure_sound(&format!("{simulation:?}"), checks.simulation(None, simulation)).await?;
     }
+    for test in mutants.iter().filter_map(|mutant| mutant.test.as_ref()).collect::<BTreeSet<_>>() {
+        ensure_sound(&format!("the test {}", test.filter), checks.test(None, test)).await?;
+    }
     Ok(())
 }
 
@@ -153,7 +157,11 @@ async fn look(checks: &Checks, wishes: &Wishes, mutant: Mutant) -> anyhow::Resul
     } else if simulated > 0 {
         simulator = Some(checks.simulator(name, simulated).await?);
     }
-    Ok(Row { mutant, scripts, walker, model, simulator })
+    let mut test = None;
+    if let Some(named) = &mutant.test {
+        test = Some(checks.test(name, named).await?);
+    }
+    Ok(Row { mutant, scripts, walker, model, simulator, test })
 }
 
 impl Wishes {
@@ -163,8 +171,10 @@ impl Wishes {
             0
         } else if mutant.needs_simulator() {
             SIMULATED
-        } else {
+        } else if mutant.is_in_core() {
             self.simulator
+        } else {
+            0
         }
     }
 
@@ -183,6 +193,9 @@ impl Row {
         }
         if missed(&self.scripts) {
             return Some("no script finds it".to_owned());
+        }
+        if missed(&self.test) {
+            return Some("its test does not find it, or does not exist".to_owned());
         }
         let world = self.mutant.world.as_ref().filter(|_| missed(&self.model))?;
         Some(format!("the world {world:?} does not find it"))
@@ -204,7 +217,7 @@ fn close(rows: &[Row], began: Instant) -> ExitCode {
     say("                             (failed) (seeds)   (seeds)    (world: broken promise)\n");
     let mut complaints = Vec::new();
     for row in rows {
-        let Row { mutant, scripts, walker, model, simulator } = row;
+        let Row { mutant, scripts, walker, model, simulator, test } = row;
         let scripts = shown(scripts.as_ref());
         let walker = shown(walker.as_ref());
         let model = shown(model.as_ref());
@@ -212,6 +225,9 @@ fn close(rows: &[Row], began: Instant) -> ExitCode {
         let line = format!("{:<28} {scripts:<8} {walker:<9} {simulator:<10} {model}", mutant.name);
         say(line.trim_end());
         say(&format!("    {}", mutant.what));
+        if test.is_some() {
+            say(&format!("    Test: {}", shown(test.as_ref())));
+        }
         complaints.extend(row.complaint().map(|complaint| format!("{}: {complaint}", mutant.name)));
     }
     let took = began.elapsed().as_secs_f64();

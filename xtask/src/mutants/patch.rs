@@ -19,6 +19,8 @@ pub(super) struct Mutant {
     pub(super) world: Option<String>,
     /// The simulation that must find it, in place of the ensemble's seeds.
     pub(super) simulation: Option<Simulation>,
+    /// The test that must find it, because the simulator does not run the changed code.
+    pub(super) test: Option<Test>,
     /// The list of invariants names this bug, so the simulator must find it even in the consensus core.
     pub(super) breaks_invariant: bool,
     /// No golden script can reach the changed code.
@@ -34,6 +36,13 @@ pub(super) enum Simulation {
     SmallDisks,
     /// One family of recovery cases.
     Recovery(String),
+}
+
+/// The tests of a package whose names contain a filter.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Test {
+    pub(super) package: String,
+    pub(super) filter: String,
 }
 
 /// Neighbouring lines of one file, each with its mark: kept (` `), removed (`-`) or added (`+`).
@@ -68,6 +77,7 @@ impl Mutant {
         let mut what = String::new();
         let mut world = None;
         let mut simulation = None;
+        let mut test = None;
         let mut skips_scripts = false;
         let mut file = None;
         let mut hunks: Vec<Hunk> = Vec::new();
@@ -94,6 +104,9 @@ impl Mutant {
                     "--small-disks" => Simulation::SmallDisks,
                     _ => bail!("unknown simulation {option:?}: use --joins, --neighbours or --small-disks"),
                 });
+            } else if let Some(words) = line.strip_prefix("Test: ") {
+                let (package, filter) = words.split_once(' ').context("write the header as Test: PACKAGE FILTER")?;
+                test = Some(Test { package: package.to_owned(), filter: filter.to_owned() });
             } else if line == "Scripts: none" {
                 skips_scripts = true;
             } else if what.is_empty() {
@@ -103,12 +116,13 @@ impl Mutant {
         let question = format!("crate::mutated(\"{name}\")");
         ensure!(!what.is_empty(), "the first line must say what the bug is");
         ensure!(text.contains(&question), "no changed line asks {question}");
-        Ok(Self { name, what, world, simulation, breaks_invariant: false, skips_scripts, hunks })
+        Ok(Self { name, what, world, simulation, test, breaks_invariant: false, skips_scripts, hunks })
     }
 
     /// Whether the simulator must find the bug.
     pub(super) fn needs_simulator(&self) -> bool {
-        self.breaks_invariant || self.simulation.is_some() || !self.is_in_core()
+        let has_other_finder = self.is_in_core() || self.test.is_some();
+        self.breaks_invariant || self.simulation.is_some() || !has_other_finder
     }
 
     /// Whether the bug lies in the consensus core and within reach of its scripts, which must then find it.
@@ -193,7 +207,7 @@ impl Hunk {
 
 #[cfg(test)]
 mod tests {
-    use super::{Mutant, Simulation, edited, patched};
+    use super::{Mutant, Simulation, Test, edited, patched};
 
     const TEXT: &str = "one\ntwo\nthree\nfour\ntwo\n";
 
@@ -224,6 +238,11 @@ mod tests {
         assert!(parse("Simulator: --other").is_err());
         assert!(parse("").unwrap().is_in_core());
         assert!(!parse("Scripts: none").unwrap().is_in_core());
+
+        let tested = parse("Scripts: none\nTest: conclave-etcd order::").unwrap();
+        assert_eq!(tested.test, Some(Test { package: "conclave-etcd".into(), filter: "order::".into() }));
+        assert!(!tested.needs_simulator() && parse("Scripts: none").unwrap().needs_simulator());
+        assert!(parse("Test: conclave-etcd").is_err());
     }
 
     #[test]
