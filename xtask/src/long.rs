@@ -294,7 +294,7 @@ pub(crate) fn simulation(root: &Path, package: &str, arguments: &[OsString]) -> 
 }
 
 /// Profilers and `compare --counts` need the symbols.
-fn build(root: &Path, profile: &str, arguments: &[&str]) -> anyhow::Result<()> {
+pub(crate) fn build(root: &Path, profile: &str, arguments: &[&str]) -> anyhow::Result<()> {
     let mut build = cargo::command();
     must_succeed(
         build.args(["build", "--profile", profile]).args(cargo::WITH_SYMBOLS).args(arguments).current_dir(root),

@@ -20,6 +20,7 @@ mod operations;
 mod package;
 mod pinned;
 mod portable;
+mod robustness;
 mod sanitize;
 mod screen;
 mod seed;
@@ -144,6 +145,9 @@ enum Command {
         /// Leave out the run of the chart
         #[arg(long)]
         without_chart: bool,
+        /// Run only the last step: this number of lists under 32 writers, of which none may hold an object newer than itself
+        #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+        lists: Option<u64>,
     },
     /// Install the Helm chart on three real kubelets, then scale, upgrade, drain, and lose nodes and volumes under writes; needs root
     Chart {
@@ -172,6 +176,8 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// Let etcd's robustness suite judge three members under faults, in network namespaces; needs root
+    Robustness(robustness::Options),
     /// Perform an operator's year on the Debian package under systemd, and count its cost; needs root (see `-- --help`)
     Operations {
         /// Test the server, the units and the alerts of this commit instead
@@ -238,7 +244,10 @@ fn main() -> ExitCode {
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
         Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
-        Command::Kubernetes { without_chart } => long::kubernetes(&root(), without_chart),
+        Command::Kubernetes { lists: Some(count), .. } => {
+            long::trial(&root(), "kubernetes", &["--lists".into(), count.to_string().into()])
+        }
+        Command::Kubernetes { without_chart, lists: None } => long::kubernetes(&root(), without_chart),
         Command::Chart { arguments } => long::trial(&root(), "chart", &arguments),
         Command::Clickhouse => long::clickhouse(&root()),
         Command::Systems { arguments } => long::systems(&root(), &arguments),
@@ -247,6 +256,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }),
         Command::Faults { commit, arguments } => long::faults(&root(), commit.as_deref(), &arguments),
+        Command::Robustness(options) => robustness::run(&root(), &options),
         Command::Operations { commit, arguments } => operations::run(&root(), commit.as_deref(), &arguments),
         Command::Soak { arguments } => long::soak(&root(), &arguments),
         Command::Portable => portable::run(&root()),

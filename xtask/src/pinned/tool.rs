@@ -35,6 +35,8 @@ pub(crate) enum Tool {
     /// The Python clients of etcd, ZooKeeper and Nacos.
     Python,
     Redis,
+    /// Our program with etcd's robustness suite.
+    Robustness,
     RocketMq,
     SeaweedFs,
     /// The Python clients of the tutorials.
@@ -52,7 +54,7 @@ impl Tool {
     pub(crate) fn programs(self) -> &'static [&'static str] {
         match self {
             Tool::GoClients => &["apt-get", "go"],
-            Tool::GoWorkers => &["go"],
+            Tool::GoWorkers | Tool::Robustness => &["go"],
             Tool::Helm | Tool::SeaweedFs => &["micromamba"],
             Tool::Eureka | Tool::Kafka | Tool::RocketMq | Tool::TutorialService => &["javac", "mvn"],
             Tool::OldServer(_) => &["git", "tar"],
@@ -84,6 +86,7 @@ impl Tool {
             Tool::Postgresql => debian::POSTGRESQL.unpack(root).map(drop),
             Tool::Python => python_in(root, "python", PYTHON_CLIENTS).and_then(|_| nacos::python(root)).map(drop),
             Tool::Redis => debian::REDIS.unpack(root).map(drop),
+            Tool::Robustness => build_robustness(root),
             Tool::RocketMq => super::rocketmq_servers(root).map(drop),
             Tool::SeaweedFs => super::seaweedfs(root).map(drop),
             Tool::TutorialClients => tutorials::python(root).map(drop),
@@ -107,4 +110,11 @@ fn build_go_clients(root: &Path) -> anyhow::Result<()> {
         build.env("GOPATH", &sources).env("GO111MODULE", "off").env("GOFLAGS", "-buildvcs=false");
         must_succeed(build.current_dir(root.join(SCRIPTS).join(program)))
     })
+}
+
+/// Its `go.mod` pins etcd's module.
+fn build_robustness(root: &Path) -> anyhow::Result<()> {
+    let mut build = go_tool(root);
+    build.args(["build", "-o"]).arg(folder(root).join("programs/robustness"));
+    must_succeed(build.current_dir(root.join(SCRIPTS).join("robustness")))
 }

@@ -6,8 +6,9 @@ use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation
 use super::suite::{Suite, Tier};
 use crate::pinned::Tool::{
     Chromium, Etcd, Eureka, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
-    RocketMq, SeaweedFs, TutorialClients, TutorialService, Utilities, ZooKeeper,
+    Robustness, RocketMq, SeaweedFs, TutorialClients, TutorialService, Utilities, ZooKeeper,
 };
+use crate::robustness;
 
 /// The programs with which commands install their servers and clients.
 const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mvn", "npm", "python3"];
@@ -334,6 +335,10 @@ pub(crate) static SUITES: &[Suite] = &[
     packaged("release-kubernetes", "kubernetes --without-chart").alone(),
     packaged("release-systems", "systems coredns tree_cache celery").alone(),
     packaged("release-fault-guards", "faults --guards").with_root().alone(),
+    packaged("release-robustness", "robustness --rounds 21")
+        .tools(&[Robustness, OldServer(robustness::OLD_COMMIT)])
+        .with_root()
+        .alone(),
     packaged("release-operations", "operations --guards").programs(OPERATIONS).with_root().alone(),
     packaged("release-soak", "soak --minutes 10").with_root().alone(),
     // The long runs.
@@ -353,6 +358,8 @@ pub(crate) static SUITES: &[Suite] = &[
     long_run("upgrade", "upgrade"),
     long_run("all-clients", "clients"),
     long_run("kubernetes", "kubernetes --without-chart"),
+    long_run("kubernetes-lists", "kubernetes --lists 100000"),
+    long_run("robustness", "robustness --rounds 200").with_root(),
     long_run("clickhouse", "clickhouse"),
     long_run("systems", "systems"),
     long_run("systems-small", "systems --memory 1GiB"),

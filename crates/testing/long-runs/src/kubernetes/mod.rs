@@ -3,6 +3,10 @@
 //!
 //! What is written is there, a watch by kubectl sees it, and the API server never lists its storage again: that is what it
 //! does once a watch on etcd has ended, and in a large cluster every kubelet and controller then lists again, too.
+//!
+//! The last step is [`lists`]. `--lists N` runs it alone, on one member and without the controllers.
+
+mod lists;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -15,7 +19,7 @@ use conclave_e2e::process::{self, CommandOutput, Process, output_of, run};
 use rustix::process::Signal;
 use test_kit::Wait;
 
-use crate::command_line::say;
+use crate::command_line::{numbers, say};
 
 /// How often the leader is killed.
 const KILLS: usize = 5;
@@ -26,6 +30,9 @@ const ALONE: Duration = Duration::from_secs(40);
 /// Pods that a deployment asks for. There is no node, so they wait.
 const PODS: usize = 3;
 
+/// The lists of the last step, unless it runs alone.
+const LISTS: u64 = 2000;
+
 /// Asks the API server whether it is ready, which includes its storage.
 const READY: [&str; 3] = ["get", "--raw", "/readyz"];
 
@@ -34,9 +41,25 @@ const TOKEN: &str = "secret";
 
 pub(crate) fn main() -> anyhow::Result<()> {
     let programs = std::env::var_os("CONCLAVE_KUBERNETES").context("CONCLAVE_KUBERNETES names the programs' folder")?;
+    match numbers([("--lists", 0)])? {
+        [0] => all_steps(programs.into()),
+        [count] => lists_alone(programs.into(), count),
+    }
+}
+
+fn lists_alone(programs: PathBuf, count: u64) -> anyhow::Result<()> {
+    let ensemble = Ensemble::start_as_shipped(1, &[])?;
+    let [address] = free_addresses();
+    let cluster = Cluster::start_api_server(programs, &address, &ensemble.etcd())?;
+    lists::run(&cluster, &ensemble.etcd(), count)?;
+    drop(cluster);
+    ensemble.stop()
+}
+
+fn all_steps(programs: PathBuf) -> anyhow::Result<()> {
     let mut ensemble = Ensemble::start_as_shipped(3, &[])?;
     let [address] = free_addresses();
-    let cluster = Cluster::start(PathBuf::from(programs), &address, &ensemble.etcd())?;
+    let cluster = Cluster::start(programs, &address, &ensemble.etcd())?;
     let begun = cluster.caches_begun()?;
     cluster.deploy()?;
     let mut watch = cluster.watch()?;
@@ -69,7 +92,9 @@ pub(crate) fn main() -> anyhow::Result<()> {
     ensure!(since == 0, "the API server listed its storage {since} times again, because its watches had ended");
     cluster.call(&["delete", "namespace", "trial"])?;
     say("the namespace is deleted with all that was in it")?;
-    drop((watch, cluster));
+    drop(watch);
+    lists::run(&cluster, &ensemble.etcd(), LISTS)?;
+    drop(cluster);
     ensemble.stop()
 }
 
@@ -85,14 +110,34 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts the API server at `address`, and all controllers.
     pub(crate) fn start(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
+        let mut cluster = Cluster::start_api_server(programs, address, etcd)?;
+        let key = cluster.path("accounts.key");
+        let plugins = cluster.path("volume-plugins");
+        let kubeconfig = cluster.kubeconfig()?;
+        let controllers = [
+            ("kubeconfig", kubeconfig.as_str()),
+            ("bind-address", "127.0.0.1"),
+            ("secure-port", "0"),
+            // It creates this folder, by default below /usr.
+            ("flex-volume-plugin-dir", &plugins),
+            // A kubelet reports every 10 seconds.
+            ("node-monitor-grace-period", "30s"),
+            // There is one. With elections it ends when the storage is away for longer than its lease.
+            ("leader-elect", "false"),
+            ("service-account-private-key-file", &key),
+        ]
+        .map(|(name, value)| format!("--{name}={value}"));
+        cluster.begin("kube-controller-manager", &controllers)?;
+        Ok(cluster)
+    }
+
+    fn start_api_server(programs: PathBuf, address: &str, etcd: &[String]) -> anyhow::Result<Cluster> {
         let folder = tempfile::tempdir()?;
         let server = format!("https://{address}");
         let mut cluster = Cluster { processes: Vec::new(), programs, folder, server };
-        let path = |name: &str| cluster.folder.path().join(name).display().to_string();
-        let key = path("accounts.key");
-        let tokens = path("tokens");
-        let certificates = path("certificates");
-        let plugins = path("volume-plugins");
+        let key = cluster.path("accounts.key");
+        let tokens = cluster.path("tokens");
+        let certificates = cluster.path("certificates");
         output_of(Command::new("openssl").args(["genrsa", "-out", &key, "2048"]), "")?;
         std::fs::write(&tokens, format!("{TOKEN},admin,1,\"system:masters\"\n"))?;
         let (host, port) = address.rsplit_once(':').context("an address has a port")?;
@@ -115,24 +160,14 @@ impl Cluster {
         .map(|(name, value)| format!("--{name}={value}"));
         cluster.begin("kube-apiserver", &api)?;
         cluster.until("a ready API server", &READY, |answer| answer == "ok")?;
-        let kubeconfig = cluster.kubeconfig()?;
-        let controllers = [
-            ("kubeconfig", kubeconfig.as_str()),
-            ("bind-address", "127.0.0.1"),
-            ("secure-port", "0"),
-            // It creates this folder, by default below /usr.
-            ("flex-volume-plugin-dir", &plugins),
-            // A kubelet reports every 10 seconds.
-            ("node-monitor-grace-period", "30s"),
-            // There is one. With elections it ends when the storage is away for longer than its lease.
-            ("leader-elect", "false"),
-            ("service-account-private-key-file", &key),
-        ]
-        .map(|(name, value)| format!("--{name}={value}"));
-        cluster.begin("kube-controller-manager", &controllers)?;
         let version = cluster.call(&["version"])?;
         say(version.lines().last().unwrap_or_default())?;
         Ok(cluster)
+    }
+
+    /// A file in the cluster's folder, for a command line.
+    fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
     }
 
     /// Starts a program whose log goes to a file. It ends with the thread that starts it, even if that is killed outright.
@@ -146,7 +181,7 @@ impl Cluster {
 
     /// Where the API server is, and as whom the controllers speak to it.
     pub(crate) fn kubeconfig(&self) -> anyhow::Result<String> {
-        let file = self.folder.path().join("kubeconfig").display().to_string();
+        let file = self.path("kubeconfig");
         let cluster = format!("--certificate-authority={}", self.authority().display());
         let server = format!("--server={}", self.server);
         for arguments in [
