@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use crate::findings::{FindingReport, STALLS_OF_LINKS};
 use crate::source::{Source, of_report};
+use crate::view::NOT_CAUGHT_UP;
 use crate::{
     ADMIN, MIXED_VERSIONS, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport,
     member_problems,
@@ -164,7 +165,12 @@ impl Overview {
         let members = members(current, answers, &ranked);
         let makes_progress = |voter: &&MemberReport| {
             let is_cut_off = ranked.iter().any(|(own, _)| own.id == voter.id && (!own.can_read || own.is_refused()));
-            voter.connected && !voter.disk_full && !is_cut_off && !current.is_stalled(&voter.name)
+            let is_stalled = current.is_stalled(&voter.name);
+            voter.connected
+                && !voter.disk_full
+                && !is_cut_off
+                && !is_stalled
+                && !is_catching_up(voter, current, &ranked)
         };
         Some(Overview {
             ensemble: current.ensemble.clone(),
@@ -181,6 +187,14 @@ impl Overview {
             members,
         })
     }
+}
+
+/// Whether a voter has not shown that it serves, and lacks committed entries. No write could commit with its help
+/// until it has them. A member that starts is connected long before its admin address answers.
+fn is_catching_up(voter: &MemberReport, current: &Report, ranked: &[(&Report, &Answer)]) -> bool {
+    let says_so = |view: &ViewReport| view.problems.iter().any(|problem| problem.kind == NOT_CAUGHT_UP);
+    let serves = ranked.iter().any(|(own, answer)| own.id == voter.id && !answer.view.as_ref().is_ok_and(says_so));
+    !serves && voter.matched.is_some_and(|matched| matched < current.commit)
 }
 
 fn ports<'a>(ranked: &[(&Report, &'a Answer)]) -> &'a [crate::PortAccess] {
@@ -329,3 +343,6 @@ impl OpenProblems {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

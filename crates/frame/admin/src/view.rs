@@ -28,7 +28,7 @@ const SUMMARY_TIMEOUT: Duration = Duration::from_secs(5);
 const ITEMS_DEFAULT: usize = 200;
 const ITEMS_MAX: usize = 1000;
 /// The kind of the problem that a restarted member shows an old state.
-const NOT_CAUGHT_UP: &str = "not_caught_up";
+pub(crate) const NOT_CAUGHT_UP: &str = "not_caught_up";
 
 /// The answer of `/view`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
