@@ -9,6 +9,8 @@ mod cluster;
 #[cfg(feature = "cluster")]
 mod http;
 #[cfg(feature = "cluster")]
+mod lag;
+#[cfg(feature = "cluster")]
 mod logs;
 #[cfg(feature = "cluster")]
 mod member;
@@ -27,6 +29,8 @@ pub use authority::Authority;
 pub use cluster::{Cluster, Plan, PlannedFrontEnd, member_address, member_options, patient_limits};
 #[cfg(feature = "cluster")]
 pub use http::HttpAnswer;
+#[cfg(feature = "cluster")]
+pub use lag::Lag;
 #[cfg(feature = "cluster")]
 pub use logs::{capture_log, line_with};
 #[cfg(feature = "cluster")]

@@ -104,6 +104,13 @@ impl Member {
         self.handle().status().role == MemberRole::Leader
     }
 
+    /// Makes it the leader. On a busy machine, a hand-over can give up and need another order.
+    pub async fn take_over(&self) {
+        let handle = self.handle();
+        let id = handle.status().id;
+        eventually("the hand-over", async || handle.transfer_leadership(Some(id)).await == Ok(Ok(id))).await;
+    }
+
     /// Runs a server that the test has built. It must end by itself after [`Member::shutdown`].
     pub fn spawn(&mut self, server: BoxFuture<'static, ()>) {
         self.servers.push(tokio::spawn(server));

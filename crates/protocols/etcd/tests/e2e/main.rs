@@ -9,6 +9,7 @@ mod browser;
 mod gateway;
 mod leader;
 mod limits;
+mod promises;
 mod transport;
 mod view;
 mod watch_rights;

@@ -197,7 +197,7 @@ async fn tokens_and_passwords_count_on_all_members_and_without_a_quorum() {
     assert_eq!(status(&third, &token(&third, "app", "other").await, "GET", &read).await, 200);
 }
 
-async fn lock(client: &Client, operation: &str, milliseconds: i64) -> Value {
+pub(crate) async fn lock(client: &Client, operation: &str, milliseconds: i64) -> Value {
     let instance = json!({"key": "job", "expiredTime": milliseconds, "lockType": "NACOS_LOCK", "params": null});
     client.ok("LockOperationRequest", json!({"lockInstance": instance, "lockOperationEnum": operation})).await
 }

@@ -18,6 +18,7 @@ mod naming;
 mod old_installations;
 mod operations;
 mod ports;
+mod promises;
 mod pushes;
 mod rights;
 

@@ -10,6 +10,7 @@ mod guards;
 mod member;
 mod messages;
 mod operations;
+mod promises;
 mod scripts;
 mod transactions;
 

@@ -203,7 +203,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     }
 
     /// After the first request was sent.
-    async fn established(mut raw: Raw<S>) -> Client<S> {
+    pub(crate) async fn established(mut raw: Raw<S>) -> Client<S> {
         let answer = raw.frame().await.expect("an answer to the first request");
         Client {
             raw,

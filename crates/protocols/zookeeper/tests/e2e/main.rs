@@ -14,6 +14,7 @@ mod lists;
 mod malformed;
 mod memory;
 mod order;
+mod promises;
 mod quota;
 mod read_only;
 mod reconfigure;
