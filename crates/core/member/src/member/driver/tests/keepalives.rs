@@ -140,3 +140,27 @@ fn a_single_member_confirms_the_renewal_of_a_long_lease_once_it_is_durable() {
     assert!(matches!(ensemble.answers.get(&900), Some(Ok(Answer::Lease(Some(_))))));
     assert_eq!(known_to_the_log(&ensemble, leader), 600);
 }
+
+#[test]
+fn a_renewal_waits_for_no_entry_that_leaves_its_lease_alone() {
+    let mut ensemble = Ensemble::new(3, Limits::default());
+    let leader = ensemble.leader();
+    let follower = ensemble.follower();
+    ensemble.done(leader, &Ask::Grant(1, 2_000));
+    ensemble.done(leader, &Ask::Grant(2, 2_000));
+    let renew = |ensemble: &mut Ensemble, tag: u64, lease: i64| {
+        ensemble.step(follower, Event::Renew { tag: RequestTag(tag), lease: LeaseId(lease) });
+        ensemble.answers.get(&tag).cloned()
+    };
+
+    // No entry commits from here on, as on a slow link under a flood.
+    ensemble.waiting.extend(ensemble.seats.keys());
+    assert_eq!(ensemble.ask(leader, &Ask::Grant(2, 60_000)), None);
+    assert_eq!(ensemble.ask(leader, &Ask::Put(b"flood", 1_000)), None);
+    assert!(matches!(renew(&mut ensemble, 901, 1), Some(Ok(Answer::Lease(Some(_))))));
+    assert_eq!(renew(&mut ensemble, 902, 2), None, "the longer TTL can still be lost");
+
+    ensemble.waiting.clear();
+    ensemble.settle();
+    assert!(matches!(ensemble.answers.get(&902), Some(Ok(Answer::Lease(Some(_))))));
+}
