@@ -33,7 +33,8 @@ impl Member {
         self.start_leading(now);
         for (tag, index) in effects.reads {
             if let Some(leading) = self.leader.active_mut() {
-                let responses = leading.barrier_confirmed(tag, index, &self.lease_ages, self.environment.clock.awake());
+                let awake = self.environment.clock.awake();
+                let responses = leading.barrier_confirmed(tag, index, self.machine.state(), &self.lease_ages, awake);
                 self.respond_from(now, responses);
             }
         }

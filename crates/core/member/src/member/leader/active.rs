@@ -402,6 +402,7 @@ impl LeaderState {
         &mut self,
         tag: Tag,
         index: Index,
+        applied: &State,
         ages: &LeaseAges,
         awake: Awake,
     ) -> Vec<Response> {
@@ -414,7 +415,8 @@ impl LeaderState {
             self.decider.deadlines.fill_one(self.decider.working.state(), ages, lease);
             self.decider.deadlines.remaining(lease, awake)
         };
-        self.decider.replies.barrier_confirmed(&mut self.decider.pipeline, tag, index, needs_checkpoint, remaining)
+        let pipeline = &mut self.decider.pipeline;
+        self.decider.replies.barrier_confirmed(pipeline, applied, tag, index, needs_checkpoint, remaining)
     }
 
     /// Ends the leadership, and declines the requests that were never proposed. The responses of the entries in flight

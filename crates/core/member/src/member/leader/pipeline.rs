@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use raft::Index;
-use state::State;
+use state::{LeaseId, State};
 
 use super::pacing::Pacing;
 use super::report::Tally;
@@ -87,6 +87,11 @@ impl Pipeline {
     /// The state after the newest entry in flight.
     pub(super) fn last_state(&self) -> Option<&State> {
         self.in_flight.back().map(|last| &last.state)
+    }
+
+    /// Whether an entry in flight grants, checkpoints or ends this lease. `applied` is the state before those entries.
+    pub(super) fn changes_lease(&self, applied: &State, lease: LeaseId) -> bool {
+        self.in_flight.iter().any(|entry| entry.state.lease(lease) != applied.lease(lease))
     }
 
     /// The index of the newest entry in flight, or zero.

@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raft::{Index, Tag};
-use state::LeaseId;
+use state::{LeaseId, State};
 
 use super::entry_times::EntryTimes;
 use super::pipeline::Pipeline;
@@ -188,6 +188,7 @@ impl Replies {
     pub(super) fn barrier_confirmed(
         &mut self,
         pipeline: &mut Pipeline,
+        applied: &State,
         tag: Tag,
         index: Index,
         needs_checkpoint: impl Fn(LeaseId) -> bool,
@@ -195,7 +196,7 @@ impl Replies {
     ) -> Vec<Response> {
         let Some(barrier) = self.barriers.remove(&tag) else { return Vec::new() };
         let mut responses = Vec::new();
-        // Lease deadlines reflect the newest decisions, so lease responses wait for the last entry in flight.
+        // Lease deadlines reflect the newest decisions, so these responses wait for the last entry in flight.
         let mut leases = Vec::new();
         for (requester, request) in barrier.barrier_requests {
             match request {
@@ -206,7 +207,14 @@ impl Replies {
                 }
                 BarrierRequest::Lease(lease) => {
                     let found = remaining(lease);
-                    leases.push((requester, LeaderResponse::Lease { found }));
+                    let response = (requester, LeaderResponse::Lease { found });
+                    // If no entry in flight changes a living lease, the response holds whichever of them commit.
+                    // Waiting for large entries on a slow link could take longer than the TTL.
+                    if found.is_some() && !pipeline.changes_lease(applied, lease) {
+                        responses.push(response);
+                    } else {
+                        leases.push(response);
+                    }
                 }
             }
         }
