@@ -136,6 +136,11 @@ impl Object {
 /// Whether an ensemble at `revision` may have been restored from one at the revision `origin`. A restore raises the
 /// revision by at least a billion. Half of that suffices here, because the origin may have advanced too.
 fn may_descend(revision: u64, origin: u64) -> bool {
+    // An origin that was itself restored is near the clock's revision, which no jump passes.
+    if origin >= crate::REVISIONS_AHEAD {
+        return revision > origin;
+    }
+
     revision.saturating_sub(origin) >= 500_000_000
 }
 

@@ -273,3 +273,11 @@ fn a_full_copy_with_a_future_time_does_not_block_later_copies() {
     assert_eq!(states(&mut store).unwrap().len(), 2);
     assert!(!writer.is_copy_due(&view_at(&log, 3)));
 }
+
+#[test]
+fn a_trial_restore_soon_after_another_restore_counts_as_its_descendant() {
+    let restored = 30 * crate::REVISIONS_AHEAD;
+    let a_minute_later = restored + 6_000_000;
+    assert!(may_descend(a_minute_later, restored) && !may_descend(restored, a_minute_later));
+    assert!(!may_descend(6_000_000, 7), "a busier cluster that was never restored is unrelated");
+}
