@@ -8,6 +8,7 @@ use crate::join::JoinRequest;
 use crate::member::common::event::{Answer, Archived, Event, RequestTag, SnapshotTransferStep};
 use crate::member::common::request::{Request, Requester};
 use crate::member::health::fitness::judge_peer;
+use crate::member::health::hearing::answers_ping;
 use crate::member::membership::state::numbered;
 use crate::member::repair::digests::Claim;
 use crate::member::requests::{Staleness, forward_touch, send_response};
@@ -134,7 +135,11 @@ impl Member {
                 self.requests.handle_response(environment, consensus, machine, now, from, (number, outcome));
             }
             PeerMessage::Touch { leases } => self.leader.touched_here(environment, &self.lease_ages, &leases),
-            PeerMessage::Ping { number } => environment.effects.send.push((from, PeerMessage::Pong { number })),
+            PeerMessage::Ping { number } => {
+                if answers_ping(environment, consensus, now, number) {
+                    environment.effects.send.push((from, PeerMessage::Pong { number }));
+                }
+            }
             PeerMessage::Pong { number } => {
                 environment.diary.answered(from, number);
                 self.hearing.answered(consensus, now, from, number);

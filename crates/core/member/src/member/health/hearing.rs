@@ -2,8 +2,11 @@
 //!
 //! A follower acknowledges some keepalives itself. If they do not reach the leader, their leases end. The leader's
 //! heartbeats prove nothing about that direction, and the election timeout can be longer than a lease.
+//!
+//! Only a leader that a majority confirms answers such a ping. Otherwise the majority may have another leader, which hears
+//! no keepalive of this follower.
 
-use raft::NodeId;
+use raft::{NodeId, Role};
 
 use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
@@ -16,6 +19,20 @@ const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Marks the number of such a ping. The other bits are the time at which it left.
 const MARK: u64 = 1 << 63;
+
+/// A leader's confirmation is recent for this number of heartbeats. Each one takes up to two.
+const RECENT_HEARTBEATS: u64 = 4;
+
+/// Whether this member answers the ping with this number.
+pub(in crate::member) fn answers_ping(environment: &Environment, consensus: &Consensus, now: Now, number: u64) -> bool {
+    if number & MARK == 0 {
+        return true;
+    }
+
+    let unconfirmed = now.monotonic().since(consensus.confirmed_at(environment));
+    let is_recent = unconfirmed <= environment.options.timeouts().heartbeat * RECENT_HEARTBEATS;
+    consensus.soft_state().role == Role::Leader && is_recent
+}
 
 #[derive(Default)]
 pub(in crate::member) struct Hearing {

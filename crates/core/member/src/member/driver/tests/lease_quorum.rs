@@ -117,3 +117,16 @@ fn a_member_counts_as_heard_only_while_its_keepalives_reach_a_leader_with_a_quor
     let alone = Ensemble::new(1, Limits::default());
     assert_eq!(alone.unheard_milliseconds(alone.leader()), 0);
 }
+
+#[test]
+fn a_follower_whose_leader_is_in_a_minority_counts_as_unheard() {
+    let mut ensemble = Ensemble::new(5, Limits::default());
+    let minority = [ensemble.leader(), ensemble.follower()];
+    let majority: Vec<NodeId> = ensemble.seats.keys().copied().filter(|id| !minority.contains(id)).collect();
+    for id in majority {
+        ensemble.silence(id);
+    }
+
+    ensemble.pass(Duration::from_millis(800));
+    assert!(ensemble.unheard_milliseconds(minority[1]) >= 600);
+}
