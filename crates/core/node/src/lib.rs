@@ -39,6 +39,7 @@ pub use activity::{
     ACTIVITY_PERIOD, ACTIVITY_PERIODS, ClosedConnections, Counts, LimitRefusal, LimitRefusals, Meter, OpenConnection,
     Operation, RecentActivity, RequestStages, SLOWEST_MAX, SlowOutcome, SlowRequest, WatchCount,
 };
+pub use departure::spawn_for_client;
 pub use handle::{Changed, Handle, Renewed, Reply};
 pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};

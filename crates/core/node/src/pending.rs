@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use crate::activity::{Operation, Progress, Stopwatch};
 use crate::cutoff::{Cutoff, last_view};
+use crate::departure::has_client_left;
 use crate::handle::Shared;
 use crate::{Failure, Reason, View};
 
@@ -109,7 +110,7 @@ impl<T> Future for Pending<T> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         const STOPPING: Failure = Failure::Unknown(Reason::Stopping);
-        if self.stopwatch.as_ref().is_some_and(|stopwatch| stopwatch.has_client_left()) {
+        if has_client_left() {
             self.abandon();
         }
 

@@ -90,14 +90,13 @@ impl Admin {
         self.server(protocol)?.call(read).await
     }
 
-    /// Runs a task on the runtime of a protocol. The task goes on to its end if the caller leaves.
+    /// Runs a task on the runtime of a protocol. The task [goes on to its end](node::spawn_for_client) if the caller leaves.
     pub async fn run<T: Send + 'static>(
         &self,
         protocol: &str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Unavailable> {
-        let task = self.server(protocol)?.spawn(task);
-        Ok(task.await?)
+        Ok(self.server(protocol)?.run(task).await?)
     }
 
     fn server(&self, protocol: &str) -> Result<Arc<Server>, Unavailable> {

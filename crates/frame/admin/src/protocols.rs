@@ -16,7 +16,7 @@ use frontend::{Component, FrontEnd, ProtocolView, Scope, Service};
 use node::ProtocolId;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinError, JoinHandle, JoinSet};
+use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 use tower_service::Service as _;
 
@@ -236,8 +236,11 @@ impl Server {
         self.view.browser()
     }
 
-    pub(crate) fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-        self.runtime.spawn(task)
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, JoinError> {
+        node::spawn_for_client(&self.runtime, task).await
     }
 
     /// The time for which its worker threads were busy since its start.

@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{Sleep, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
 use crate::audit::{Audit, Kind, Outcome};
@@ -32,7 +32,11 @@ const HANDSHAKES: usize = 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How often a connection with unread requests is checked for its end, while one of its requests waits.
-const CLOSE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+const CLOSE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A client that has closed its side counts as having given up once its request has waited so long. It may still read the
+/// answers, as `nc` does, and a hand-over must not fail them.
+const PATIENCE_MIN: Duration = Duration::from_millis(250);
 
 /// Whether the connections of a port are encrypted.
 #[derive(Clone, Debug, Default)]
@@ -106,14 +110,19 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Waits for the answer to a request, and [tells `member`](Handle::note_client_left) if the client leaves meanwhile.
+    /// Waits for the answer to a request. If the client gives up meanwhile, the request is
+    /// [finished without it](Handle::finish_without_client).
     pub async fn watch_during<F: Future>(&self, mut answered: Pin<&mut F>, member: &Handle) -> F::Output {
+        let given_up = async {
+            let began = tokio::time::Instant::now();
+            self.until_closed().await;
+            sleep_until(began + PATIENCE_MIN).await;
+        };
         tokio::select! {
             biased;
-            answer = &mut answered => return answer,
-            () = self.until_closed() => member.note_client_left(),
+            answer = &mut answered => answer,
+            () = given_up => member.finish_without_client(answered).await,
         }
-        answered.await
     }
 
     /// Resolves once the client has closed its side, also behind requests that are not read yet.

@@ -165,11 +165,6 @@ impl Stopwatch {
         Box::new(Stopwatch { meter, began, is_write, operation })
     }
 
-    /// See [`Handle::note_client_left`](crate::Handle::note_client_left).
-    pub(crate) fn has_client_left(&self) -> bool {
-        self.meter.left_under.get().is_some()
-    }
-
     /// Ends the timing when the connection takes the reply. The member reports `progress` only for a request that was
     /// slow inside it. Without `progress`, the stages are unknown, and all time counts as waiting.
     pub(crate) fn stop(&self, failure: Option<&Failure>, progress: Option<&Progress>) {

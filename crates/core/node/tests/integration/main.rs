@@ -3,6 +3,7 @@
 
 mod corruption;
 mod cutoff;
+mod departure;
 mod encryption;
 mod hand_over;
 mod names;

@@ -136,10 +136,11 @@ async fn route(entry: &Entry, mut request: Request, query: &Query, next: Next) -
     run(&entry.runtime, request, next).await
 }
 
-/// Makes the answer on the console's thread. A read ends when its client leaves. A change goes on, so that it reaches the log.
+/// Makes the answer on the console's thread. A read ends when its client leaves. A change goes on, so that it reaches the
+/// audit log, but it waits for no new leader.
 async fn run(runtime: &ScopedRuntime, request: Request, next: Next) -> Response {
     let answer = if request.method() == Method::POST {
-        runtime.handle().spawn(next.run(request)).await
+        node::spawn_for_client(runtime.handle(), next.run(request)).await
     } else {
         let mut task = JoinSet::new();
         task.spawn_on(next.run(request), runtime.handle());

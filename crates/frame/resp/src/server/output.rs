@@ -56,7 +56,7 @@ impl<'a> Output<'a> {
         self.send(None).await
     }
 
-    /// Sends all replies, and waits for the next one. `member` learns if the client leaves meanwhile.
+    /// Sends all replies, and waits for the next one. Its write is abandoned if the client gives up meanwhile.
     pub(super) async fn flush_during<F: Future>(
         &mut self,
         mut answered: Pin<&mut F>,

@@ -319,7 +319,8 @@ pub(super) async fn commit_all(
         let start = |action| {
             let shared = Arc::clone(shared);
             let member = member.clone();
-            tokio::spawn(async move { commit(&member, &shared.settings, action).await })
+            let committed = async move { commit(&member, &shared.settings, action).await };
+            node::spawn_for_client(&tokio::runtime::Handle::current(), committed)
         };
         for task in actions.by_ref().take(SHARED_COMMITS).map(start).collect::<Vec<_>>() {
             match task.await.map_err(|_| Error::Internal("the request failed: see the member's log".to_owned()))? {
