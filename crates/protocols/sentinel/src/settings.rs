@@ -45,9 +45,11 @@ settings::section! {
 impl Settings {
     /// The options for the controller of a set.
     pub(crate) fn controller_options(&self, set: &SetOptions) -> Options {
+        let load_timeout = Duration::from_millis(set.reboot_down_after_milliseconds);
         Options {
             down_after: Duration::from_millis(set.down_after_milliseconds),
             failover_timeout: Duration::from_millis(set.failover_timeout_milliseconds),
+            load_timeout: (!load_timeout.is_zero()).then_some(load_timeout),
             parallel_syncs: usize::try_from(set.parallel_syncs).unwrap_or(usize::MAX),
             fence: set.fence,
             fast_failover: self.fast_failover,

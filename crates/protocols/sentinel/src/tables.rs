@@ -74,6 +74,9 @@ pub(crate) struct SetOptions {
     /// The servers' names of commands, by the usual names in upper case. They serve as passwords, so they are never shown.
     #[prost(btree_map = "string, string", tag = "8")]
     pub(crate) renamed_commands: BTreeMap<String, String>,
+    /// `master-reboot-down-after-period`. 0 is off. A leader that does not know the field drops it when it changes the row.
+    #[prost(uint64, tag = "9")]
+    pub(crate) reboot_down_after_milliseconds: u64,
 }
 
 impl SetOptions {
@@ -96,6 +99,7 @@ impl fmt::Debug for SetOptions {
             .field("quorum", &self.quorum)
             .field("down_after_milliseconds", &self.down_after_milliseconds)
             .field("failover_timeout_milliseconds", &self.failover_timeout_milliseconds)
+            .field("reboot_down_after_milliseconds", &self.reboot_down_after_milliseconds)
             .field("parallel_syncs", &self.parallel_syncs)
             .field("fence", &self.fence)
             .field("auth_user", &self.auth_user)

@@ -85,6 +85,7 @@ impl Candidate<'_> {
             run_id: self.info.run_id.clone(),
             replication_id: self.info.replication_id.clone(),
             offset: self.info.reached_offset(),
+            was_master_loading: false,
         }
     }
 }
@@ -167,7 +168,7 @@ impl Controller {
         let upstream = info.upstream.as_ref();
         let priority = upstream.map(|upstream| upstream.priority).or(replica.priority).unwrap_or(DEFAULT_PRIORITY);
         let link = upstream.map(|upstream| upstream.link);
-        let link_down = if let Some(Link::DownFor(time)) = link { time } else { Duration::ZERO };
+        let link_down = info.link_down().unwrap_or_default();
 
         // Unknown data are acceptable only if the master is gone, or if an operator insists.
         let is_forced = self.is_forced();
@@ -175,18 +176,14 @@ impl Controller {
         let history = self.history(replica, info, reason).or(may_be_empty.then_some(History::Unknown));
         let history = history.ok_or("does not hold the master's data")?;
 
-        // A master that restarted long ago has taken writes since. A replica that missed them is no better.
-        let master = self.observed(&self.topology().master.address).and_then(|observed| observed.sample.as_ref());
-        let is_overtaken = reason == Reason::Restarted
-            && master.is_some_and(|sample| sample.info.has_keys())
-            && link_down > self.options().stale_after();
+        let is_overtaken = reason == Reason::Restarted && self.is_overtaken(replica);
 
         // If an operator has promoted a server, that one is taken whatever its flaws. Another choice would make two masters.
         let successor = self.successor().filter(|_| reason != Reason::Planned);
         let is_successor = successor == Some(address);
 
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
-        let is_empty = has_restarted && !info.has_keys();
+        let is_empty = (has_restarted && !info.has_keys()) || info.has_dropped_data();
         // Only a broken link tells Sentinel that. A restarted master may have even less.
         let is_stale = replica.is_stale && matches!(link, Some(Link::DownFor(_))) && reason != Reason::Restarted;
         // After its restart, it may have linked to the former master.
@@ -201,12 +198,14 @@ impl Controller {
         let may_be_current = history == History::Current || (history == History::Unknown && may_have_gone_on);
 
         // Sentinel would have found no replica at that time, and would wait for its next attempt.
-        let age = self.now().saturating_sub(observed.process_since);
-        let is_late = self.silence(&self.topology().master.address) >= age.saturating_add(self.options().down_after);
+        let silent_for = self.silence(&self.topology().master.address).checked_sub(self.options().down_after);
+        let overdue_for = silent_for.or(self.load_overdue_for());
+        let is_late = overdue_for.is_some_and(|time| time >= observed.ready_for(self.now()));
         // Only the earlier leader knew when that outage began.
         let may_be_late = self.stage().has_inherited_outage && self.master_sample().is_none();
 
-        // A defect ranks a candidate last, and a flaw excludes it.
+        // A defect ranks a candidate last, and a flaw excludes it. A full copy is neither: a replica keeps its data until it
+        // loads the copy, and a promotion ends the transfer.
         let defects = [
             (is_empty, "is empty"),
             (replica.held.is_some(), "is held"),
@@ -218,9 +217,8 @@ impl Controller {
         let flaws = [
             (priority == 0, "has priority 0"),
             (info.is_loading, "is loading its data"),
-            (upstream.is_some_and(|upstream| upstream.is_syncing), "is in a full synchronization"),
             (info.write_error.is_some(), "refuses writes, because its disk fails"),
-            (is_empty && !may_be_empty, "is empty, and was never linked since its start"),
+            (is_empty && !may_be_empty, "is empty, and has not copied the master yet"),
             (is_overtaken && !is_forced, STALE),
             (replica.held.is_some() && !is_forced, "is held"),
             (observed.rejected_at.is_some_and(|time| self.now() < time + REJECTED_FOR), "rejected its promotion"),
@@ -272,8 +270,9 @@ impl Controller {
         if self.is_reverting() && of(&info.previous_replication_id) == Some(History::Current) {
             return Some(History::Current);
         }
-        // After a restart of the master, an unknown ID means that the replica has copied the restarted one, if it had a link.
-        let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp;
+        // A replica with the ID of the restarted master has copied it. Another unknown ID comes from a run that the row has missed.
+        let has_other_id = self.restarted_master().is_some_and(|master| master.replication_id != info.replication_id);
+        let has_copied = reason == Reason::Restarted && upstream.link != Link::NeverUp && !has_other_id;
         let may_hold_data = !has_copied && (info.has_keys() || topology.replication_id.is_empty());
         let is_of_set = topology.contains(&upstream.master) || info.is_detached();
         // The row misses the ID of a promotion that was given up, and that of a master which ran while no leader watched.

@@ -79,9 +79,12 @@ impl Controller {
         // The choice is committed before any command is sent, so the next leader goes on with the same target. Members of
         // an older version do not know the reason `Unwritable`.
         let is_too_new = reason == Reason::Unwritable && self.options().has_old_members;
-        let failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
+        let mut failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
+        failover.was_master_loading = reason == Reason::Restarted && self.is_master_loading();
         if self.topology().failover.as_ref() != Some(&failover) {
-            let record = Record::new(format!("chose {} as the next master", best.address), reason.cause(), &evidence);
+            let cause =
+                if failover.was_master_loading { "the master restarted, and still loads" } else { reason.cause() };
+            let record = Record::new(format!("chose {} as the next master", best.address), cause, &evidence);
             let mut topology = self.promoting(failover);
             topology.master.is_down = true;
             self.commit(topology, vec![record]);
@@ -130,11 +133,20 @@ impl Controller {
     fn keep_restarted_master(&mut self, since: Turn, cause: &str, evidence: &str) {
         let master = self.observed(&self.topology().master.address).and_then(Observed::info);
         let Some(info) = master.filter(|info| !info.is_loading).cloned() else { return };
-        let is_misled = self.follows_outdated_server(&info);
-        if !is_misled && (self.awaits_replica() || !self.are_replicas_heard(since, self.options().down_after)) {
+        if let Some(replica) = self.loading_rival() {
+            self.obstacle = Some(format!("{replica} may have more data than the restarted master: {evidence}"));
             return;
         }
+        let is_misled = self.follows_outdated_server(&info);
+        let is_early = self.awaits_replica() || self.awaits_link();
+        if !is_misled && (is_early || !self.are_replicas_heard(since, self.options().down_after)) {
+            return;
+        }
+
         let mut topology = self.topology().clone();
+        for replica in &mut topology.replicas {
+            replica.is_stale |= self.may_have_missed_writes(replica);
+        }
         topology.master.run_id.clone_from(&info.run_id);
         topology.master.is_down = false;
         topology.failover = None;
@@ -215,15 +227,8 @@ impl Controller {
         if takes_writes || (is_demoted && failover.reason() != Reason::Planned) {
             return self.revert("the master answers again");
         }
-        // The same holds for a master that has restarted with its data: clients write to it already.
-        let has_restarted = self.health().fault().is_some_and(|fault| fault.reason == Reason::Restarted);
-        // The promotion changes the target's replication ID, so a choice that knew of the restart is not checked again.
-        if has_restarted && failover.reason() != Reason::Restarted {
-            let is_loading = self.restarted_master().is_some_and(|master| master.is_loading);
-            let has_kept_data = |best| !self.beats_restarted_master(best);
-            if is_loading || self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data) {
-                return self.choose();
-            }
+        if self.is_choice_outdated(failover) {
+            return self.choose();
         }
 
         let master = self.topology().master.address.clone();
@@ -245,6 +250,27 @@ impl Controller {
                 self.obstacle = Some(self.obstacle.take().map_or(cause.clone(), |rest| format!("{cause}; {rest}")));
             }
         }
+    }
+
+    /// Whether the master has restarted or ended its load since the choice, and may keep its role. Clients may write to it already.
+    fn is_choice_outdated(&self, failover: &Failover) -> bool {
+        if self.health().fault().is_none_or(|fault| fault.reason != Reason::Restarted) {
+            return false;
+        }
+        let knew_of_restart = failover.reason() == Reason::Restarted;
+        if self.is_master_loading() {
+            return !knew_of_restart;
+        }
+
+        // The promotion changes the target's replication ID, so a choice that has compared the data is not checked again.
+        if knew_of_restart && !failover.was_master_loading {
+            return false;
+        }
+
+        let target = failover.target.as_ref().and_then(|address| self.topology().replica(address));
+        let has_kept_data = |best| !self.beats_restarted_master(best);
+        target.is_some_and(|target| self.is_overtaken(target))
+            || self.candidates(Reason::Restarted).ranked.first().is_some_and(has_kept_data)
     }
 
     /// The row that names the promoted target to clients.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::observed::{Done, Observed};
 use super::restarts::erased;
-use super::{Address, Command, Controller, Info, Link, Mode, Reason, Record, Server, Topology};
+use super::{Address, Command, Controller, Info, Mode, Reason, Record, Server, Topology};
 
 /// A new process without a sign of its set waits this long, as in Sentinel. Meanwhile another set may claim it.
 const CLAIM_WAIT: Duration = Duration::from_secs(8);
@@ -156,6 +156,11 @@ impl Controller {
                 let action = format!("marked the master {} as down", master.address);
                 records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
             }
+            Some(fault) if master.is_down && !is_outage(fault.reason) && self.loading_rival().is_some() => {
+                master.is_down = false;
+                let action = format!("marked the master {} as up", master.address);
+                records.push(Record::new(action, "it has loaded its data, and serves while a replica loads", ""));
+            }
             None if master.is_down && is_alive => {
                 master.is_down = false;
                 records.push(Record::new(format!("marked the master {} as up", master.address), "it runs again", ""));
@@ -251,12 +256,7 @@ impl Controller {
             return;
         }
         replica.is_unlinked |= info.is_some() && !replica.needs_repoint && self.has_master_outlived_link(replica);
-        // After a failover, the replica's own figure includes the time without a master.
-        let reported = match upstream.map(|upstream| upstream.link) {
-            Some(Link::DownFor(time)) if !replica.needs_repoint => time,
-            _ => Duration::ZERO,
-        };
-        replica.is_stale |= reported.max(self.now().saturating_sub(observed.linked_at)) > self.options().stale_after();
+        replica.is_stale |= self.unlinked_time(replica, observed) > self.options().stale_after();
     }
 
     /// Whether the history, the master or a replica of a new process shows that it belongs to the set.

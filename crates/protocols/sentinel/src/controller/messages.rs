@@ -13,6 +13,8 @@ pub(crate) struct Options {
     /// `failover-timeout`: the longest time for which one replica's full copy delays the next, an idle master that only replicas reach
     /// stays, or empty and outdated replicas wait for their master.
     pub(crate) failover_timeout: Duration,
+    /// `master-reboot-down-after-period`: the time that a restarted master has to load its data. `None` is no limit.
+    pub(crate) load_timeout: Option<Duration>,
     /// `parallel-syncs`.
     pub(crate) parallel_syncs: usize,
     /// `fence`: the master takes writes only while a replica acknowledges them.
@@ -76,6 +78,8 @@ impl Options {
 pub(crate) struct Info {
     /// `run_id`. Never empty.
     pub(crate) run_id: String,
+    /// `uptime_in_seconds`. It includes the load of the data.
+    pub(crate) uptime: Duration,
     /// `master_replid` and `master_replid2`.
     pub(crate) replication_id: String,
     pub(crate) previous_replication_id: String,
@@ -142,6 +146,38 @@ impl Info {
         self.has_keys() && !was_linked && self.applied_offset() <= 1
     }
 
+    /// Whether it has dropped its data for a full copy that has not ended. It keeps their replication ID.
+    pub(super) fn has_dropped_data(&self) -> bool {
+        self.has_forgotten_offset() && !self.has_keys()
+    }
+
+    /// A replica forgets `slave_repl_offset` when it drops its data for a full copy. Before Redis 7, it does so when the copy begins.
+    fn has_forgotten_offset(&self) -> bool {
+        self.link_down().is_some()
+            && self.upstream.as_ref().is_some_and(|upstream| upstream.offset <= 1)
+            && self.offset > 1
+    }
+
+    /// Whether it has read an RDB file with an offset, and has taken no write since.
+    pub(super) fn has_only_its_snapshot(&self) -> bool {
+        self.loaded == Loaded::Snapshot
+            && !self.previous_replication_id.is_empty()
+            && self.offset == self.previous_offset
+    }
+
+    /// Whether it is a replica that loads its own file, and not a copy of its master.
+    pub(super) fn loads_own_file(&self) -> bool {
+        self.is_loading && self.upstream.as_ref().is_some_and(|upstream| !upstream.is_syncing)
+    }
+
+    /// The time since a replica has lost its link. `None` if it has one, or never had one.
+    pub(super) fn link_down(&self) -> Option<Duration> {
+        match self.upstream.as_ref()?.link {
+            Link::DownFor(time) => Some(time),
+            Link::Up | Link::NeverUp => None,
+        }
+    }
+
     pub(super) fn is_master(&self) -> bool {
         self.upstream.is_none()
     }
@@ -161,6 +197,9 @@ impl Info {
 
     /// The offset up to which the server has applied writes.
     pub(crate) fn applied_offset(&self) -> u64 {
+        if self.has_forgotten_offset() && self.has_keys() {
+            return self.offset;
+        }
         self.upstream.as_ref().map_or(self.offset, |upstream| upstream.offset)
     }
 }

@@ -36,6 +36,7 @@ mod quorum;
 mod repair;
 mod restarts;
 mod sentinels;
+mod stale;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -78,7 +78,11 @@ pub(super) struct Observed {
     pub(super) reachable_since: Duration,
     /// The time of the first answer of this process.
     pub(super) process_since: Duration,
-    /// The last time at which a replica was linked to its master, or could not be.
+    /// The uptime of this process at its last answer during a load.
+    pub(super) loading_uptime: Duration,
+    /// The time of the first answer of this process after its load.
+    pub(super) loaded_since: Option<Duration>,
+    /// The last time at which a replica was linked to its master. The master's faults move it, so they do not count.
     pub(super) linked_at: Duration,
     /// Since this time, the server reports the role of a replica.
     pub(super) replica_since: Option<Duration>,
@@ -139,6 +143,11 @@ impl Observed {
         self.silent_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
+    /// The time for which this process has answered with its data loaded.
+    pub(super) fn ready_for(&self, now: Duration) -> Duration {
+        self.loaded_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
     /// The evidence that no process listens at the address. A verdict may be late, so the last poll must agree with it.
     pub(super) fn death(&self) -> Option<&str> {
         let is_unreached = self.sample.is_none() && self.refusals >= REFUSALS;
@@ -162,6 +171,7 @@ impl Observed {
             goal_since,
             self.silent_since.as_mut(),
             self.replica_since.as_mut(),
+            self.loaded_since.as_mut(),
             closed_at,
         ];
         optional.into_iter().flatten().chain([&mut self.linked_at, &mut self.process_since])
@@ -240,6 +250,8 @@ impl Observed {
     fn take_answer(&mut self, sample: Sample, turn: Turn, now: Duration) {
         if self.sample.as_ref().is_none_or(|last| last.info.run_id != sample.info.run_id) {
             self.process_since = now;
+            self.loading_uptime = Duration::ZERO;
+            self.loaded_since = None;
             self.done = None;
             self.deviation = None;
             self.rejected_at = None;
@@ -254,6 +266,12 @@ impl Observed {
         }
 
         let info = &sample.info;
+        if info.is_loading {
+            self.loading_uptime = info.uptime;
+            self.loaded_since = None;
+        } else {
+            self.loaded_since.get_or_insert(now);
+        }
         self.was_detached |= info.is_detached();
         self.promoted_in = self.promoted_in.or(self.replica_since.map(|_| turn)).filter(|_| info.is_master());
         self.unwritable_since = info.write_error.as_ref().map(|_| self.unwritable_since.unwrap_or(now));

@@ -1,29 +1,34 @@
 //! The rule for a master that stops: how long it may stay away, and whether it keeps its role when it returns. Changes nothing.
 //!
 //! 1. A stopped master has `down-after-milliseconds` to return, as under Sentinel. With `fast_failover`, a replica in step ends that wait.
+//!    It then has the time that it needs to load its data, or `master-reboot-down-after-period`.
 //! 2. A server that is known to be empty or outdated does not replace it for `failover-timeout`.
 //! 3. If it returns with provably less than a replica, it is replaced at once.
+//!    A replica that loads its own file can prove that only afterwards, so the decision waits for it.
 //! 4. All other servers copy the master.
 
 use std::time::Duration;
 
 use super::candidates::{Candidate, History};
-use super::{Controller, Info, Loaded, Reason, Server};
+use super::observed::Observed;
+use super::{Address, Controller, Info, Loaded, Reason, Server};
 
 impl Controller {
     /// The reason for which this candidate does not replace the master yet.
     pub(super) fn cause_of_wait(&self, reason: Reason, candidate: &Candidate<'_>) -> Option<String> {
-        if reason == Reason::Restarted {
-            let is_loading = self.restarted_master().is_some_and(|master| master.is_loading);
-            return is_loading.then(|| "the master loads its data".to_owned());
+        if reason == Reason::Restarted && !self.is_master_loading() {
+            return None;
+        }
+        if reason == Reason::Restarted && self.load_overdue_for().is_none() {
+            return Some("the master loads its data".to_owned());
         }
         if self.successor() == Some(candidate.address) {
             return None;
         }
 
-        // After a power cut, the master may only be the last server that starts. So the waits also count from the candidate's start.
+        // After a power cut, the master may only be the last server that starts. So the waits also count from the candidate's load.
         let started = self.observed(candidate.address).filter(|_| candidate.has_restarted);
-        let age = started.map_or(Duration::MAX, |observed| self.now().saturating_sub(observed.process_since));
+        let age = started.map_or(Duration::MAX, |observed| observed.ready_for(self.now()));
 
         if let Some(defect) = candidate.outdated {
             let waited = self.now().saturating_sub(self.health().fault()?.began).min(age);
@@ -37,6 +42,34 @@ impl Controller {
         let has_time_left = reason == Reason::Refused && !self.is_master_overdue() && !is_cut_short;
         let is_new = matches!(reason, Reason::Refused | Reason::Silent) && age < self.options().down_after;
         (has_time_left || is_new).then(|| "the master has down-after-milliseconds to return".to_owned())
+    }
+
+    pub(super) fn is_master_loading(&self) -> bool {
+        self.restarted_master().is_some_and(|master| master.is_loading)
+    }
+
+    /// The time for which the master has loaded beyond `master-reboot-down-after-period`.
+    /// As in Sentinel, that period counts from the first answer of the new process.
+    pub(super) fn load_overdue_for(&self) -> Option<Duration> {
+        if !self.is_master_loading() {
+            return None;
+        }
+        let master = self.observed(&self.topology().master.address)?;
+        self.now().checked_sub(master.process_since + self.options().load_timeout?)
+    }
+
+    /// A replica that still loads its own file, and may turn out to have more than the restarted master.
+    pub(super) fn loading_rival(&self) -> Option<&Address> {
+        let master = self.restarted_master()?;
+        if !master.is_master() || master.loaded == Loaded::AppendOnlyFile {
+            return None;
+        }
+        let is_loading = |replica: &&Server| {
+            let info = self.observed(&replica.address).and_then(Observed::info);
+            info.is_some_and(Info::loads_own_file) && self.silence(&replica.address) < self.options().down_after
+        };
+        let mut eligible = self.topology().replicas.iter().filter(|replica| replica.is_eligible());
+        eligible.find(is_loading).map(|replica| &replica.address)
     }
 
     /// The last answer from the master's address, unless it comes from a server of another set.

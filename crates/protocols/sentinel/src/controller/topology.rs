@@ -166,6 +166,9 @@ pub(crate) struct Failover {
     pub(crate) replication_id: String,
     #[prost(uint64, tag = "6")]
     pub(crate) offset: u64,
+    /// The restarted master still loaded at the choice, so its data were not compared. Earlier versions have used tag 7.
+    #[prost(bool, tag = "8")]
+    pub(crate) was_master_loading: bool,
 }
 
 /// The servers of a set, and their roles. Earlier versions have used tag 14.

@@ -53,6 +53,7 @@ pub(super) fn info(text: &str) -> Result<Info, &'static str> {
     };
     Ok(Info {
         run_id,
+        uptime: Duration::from_secs(number("uptime_in_seconds").unwrap_or(0)),
         replication_id: id("master_replid").unwrap_or_default().to_owned(),
         previous_replication_id: id("master_replid2").unwrap_or_default().to_owned(),
         offset: fields.required("master_repl_offset", offset)?,
@@ -150,7 +151,7 @@ mod tests {
         slave0:ip=::1,port=7001,state=online,offset=90,lag=1\r\nslave1:ip=10.0.0.9,port=0,state=online,offset=0,lag=0\r\n\
         slave2:ip=cache-2,port=7002,state=wait_bgsave,offset=0,lag=0\r\nslave3:ip=a b,port=7003,state=online\r\n\
         slave_expires_tracked_keys:0\r\nmaster_replid:bb\r\nmaster_replid2:0000\r\nmaster_repl_offset:99\r\ndb0:keys=1\r\n\
-        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\n";
+        db3:keys=2,expires=1\r\nsecond_repl_offset:41\r\nuptime_in_seconds:12\r\n";
     const REPLICA: &str = "run_id:cc\r\nasync_loading:1\r\nrole:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:0\r\n\
         master_link_status:down\r\nmaster_sync_in_progress:1\r\nslave_repl_offset:98\r\nmaster_link_down_since_seconds:3\r\n\
         slave_priority:7\r\nslave_read_only:0\r\nreplica_announced:0\r\nmaster_replid:bb\r\nmaster_repl_offset:98\r\n";
@@ -164,6 +165,7 @@ mod tests {
         };
         let expected = Info {
             run_id: "aa".to_owned(),
+            uptime: Duration::from_secs(12),
             replication_id: "bb".to_owned(),
             offset: 99,
             replicas: vec![listed("::1", 7001, true, 1), listed("cache-2", 7002, false, 0)],

@@ -56,10 +56,7 @@ fn apply_one(options: &mut SetOptions, option: &str, value: &[u8]) -> Result<Str
         "failover-timeout" => options.failover_timeout_milliseconds = number(1..=NUMBER_MAX)?,
         "parallel-syncs" => options.parallel_syncs = number(1..=NUMBER_MAX)?,
         "quorum" => options.quorum = number(1..=NUMBER_MAX)?,
-        // The controller always notices a restart, by the run ID.
-        "master-reboot-down-after-period" => {
-            number(0..=NUMBER_MAX)?;
-        }
+        "master-reboot-down-after-period" => options.reboot_down_after_milliseconds = number(0..=NUMBER_MAX)?,
         "fence" if value.eq_ignore_ascii_case(b"yes") => options.fence = true,
         "fence" if value.eq_ignore_ascii_case(b"no") => options.fence = false,
         "fence" => return Err(invalid()),

@@ -95,10 +95,11 @@ fn all_options_of_a_command_apply_or_none() {
     let mut ensemble = Ensemble::with_set();
     let line = "DOWN-AFTER-MILLISECONDS 700 failover-timeout 9000 parallel-syncs 3 quorum 1 fence YES auth-user u \
                 auth-pass p rename-command config c rename-command Info i rename-command INFO info \
-                master-reboot-down-after-period 0";
+                master-reboot-down-after-period 0 master-reboot-down-after-period 3000";
     assert_eq!(ensemble.set_options("m", line), Value::ok());
     let expected = SetOptions {
         failover_timeout_milliseconds: 9000,
+        reboot_down_after_milliseconds: 3000,
         parallel_syncs: 3,
         fence: true,
         auth_user: "u".to_owned(),

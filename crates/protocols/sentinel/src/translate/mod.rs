@@ -40,7 +40,7 @@ const SINGLE: [&str; 15] = [
 const READ_ELSEWHERE: [&str; 4] = ["bind", "dir", "sentinel known-sentinel", "user"];
 
 /// Directives that have no effect, by the reason.
-const NEEDLESS: [(&str, &[&str]); 6] = [
+const NEEDLESS: [(&str, &[&str]); 5] = [
     ("a member runs in the foreground", &["daemonize", "pidfile", "supervised"]),
     ("a member logs to standard error", &["logfile", "loglevel", "syslog-enabled", "syslog-facility", "syslog-ident"]),
     ("the members elect their leader by Raft", &["sentinel current-epoch", "sentinel leader-epoch", "sentinel myid"]),
@@ -49,7 +49,6 @@ const NEEDLESS: [(&str, &[&str]); 6] = [
         &["sentinel config-epoch", "sentinel known-replica", "sentinel known-slave"],
     ),
     ("members always accept host names", &["sentinel announce-hostnames", "sentinel resolve-hostnames"]),
-    ("members always notice a restart", &["sentinel master-reboot-down-after-period"]),
 ];
 
 /// Other directives without a counterpart, by their remark.

@@ -11,10 +11,12 @@ use crate::prepare::check_name;
 
 const MONITOR: &str = "sentinel monitor";
 const RENAME: &str = "sentinel rename-command";
+const REBOOT_PERIOD: &str = "sentinel master-reboot-down-after-period";
 
 /// The directives that become commands.
-pub(super) const DIRECTIVES: [&str; 7] = [
+pub(super) const DIRECTIVES: [&str; 8] = [
     MONITOR,
+    REBOOT_PERIOD,
     RENAME,
     "sentinel auth-pass",
     "sentinel auth-user",
@@ -43,7 +45,7 @@ pub(super) fn read(lines: &[Line]) -> Result<BTreeMap<String, Set>, String> {
         let [name, host, port, quorum] = line.exactly("NAME HOST PORT QUORUM")?;
         let name = check_name(name).map_err(|rule| format!("{}: {rule}", line.named()))?;
         number::<u16>(port).ok_or_else(|| format!("{}: the port must be a number up to 65535", line.named()))?;
-        let master = [host.clone(), plain_number(port), positive(line, quorum)?];
+        let master = [host.clone(), plain_number(port), at_least(1, line, quorum)?];
         let options = [(DOWN_AFTER.0.to_owned(), DOWN_AFTER.1.into())].into();
         if sets.insert(name.to_owned(), Set { master, options, renamed: Vec::new() }).is_some() {
             return Err(format!("{}: the set {name} has two such lines. Remove one", line.named()));
@@ -73,15 +75,17 @@ fn add_option(line: &Line, sets: &mut BTreeMap<String, Set>) -> Result<(), Strin
     } else {
         let [_, value] = line.exactly("NAME VALUE")?;
         let option = line.name.trim_start_matches("sentinel ");
-        let value = if option.starts_with("auth-") { value.clone() } else { positive(line, value)? };
+        // A period of 0 is off.
+        let least = i32::from(line.name != REBOOT_PERIOD);
+        let value = if option.starts_with("auth-") { value.clone() } else { at_least(least, line, value)? };
         set.options.insert(option.to_owned(), value);
     }
     Ok(())
 }
 
-fn positive(line: &Line, word: &[u8]) -> Result<Bytes, String> {
-    let wrong = || format!("{}: {:?} must be a whole number from 1 to {}", line.named(), lossy(word), i32::MAX);
-    number::<i32>(word).filter(|number| *number > 0).map(|_| plain_number(word)).ok_or_else(wrong)
+fn at_least(least: i32, line: &Line, word: &[u8]) -> Result<Bytes, String> {
+    let wrong = || format!("{}: {:?} must be a whole number from {least} to {}", line.named(), lossy(word), i32::MAX);
+    number::<i32>(word).filter(|number| *number >= least).map(|_| plain_number(word)).ok_or_else(wrong)
 }
 
 /// A file may have `+5` or `05`, which no command takes.

@@ -128,6 +128,15 @@ fn commands_keep_each_byte_of_a_password_and_the_default_of_sentinel() {
 }
 
 #[test]
+fn commands_keep_the_time_that_a_master_has_for_its_load() {
+    for period in ["0", "3000"] {
+        let lines = format!("{MONITOR}sentinel master-reboot-down-after-period m {period}\n");
+        let commands = output(&[&lines], &["--sets"]).unwrap();
+        assert!(commands.ends_with(&format!(" master-reboot-down-after-period {period}\n")), "{commands}");
+    }
+}
+
+#[test]
 fn no_user_gets_a_right_that_it_lacked() {
     let reader = "user default on nopass -@all +sentinel|masters\n";
     for (lines, expected) in [

@@ -157,17 +157,30 @@ impl Server {
     /// # Errors
     /// Fails if it does not start.
     pub fn restart(&mut self) -> anyhow::Result<()> {
-        self.kill();
-        let mut command = Command::new(&self.program);
-        command.arg(self.configuration()).args(self.is_sentinel.then_some("--sentinel"));
-        let mut process = Process::start(&self.program.display().to_string(), &mut command)?;
+        let mut process = self.replace_process()?;
         let ready = if self.is_sentinel { "Sentinel ID is" } else { "Ready to accept connections" };
         process.wait_for_line(ready, |line| line.contains(ready))?;
         self.process = Some(process);
         Ok(())
     }
 
-    /// The same without its data. A full synchronization leaves a file even without persistence.
+    /// The same, but it returns before the server has loaded its data.
+    ///
+    /// # Errors
+    /// Fails if its program cannot be run.
+    pub fn restart_without_waiting(&mut self) -> anyhow::Result<()> {
+        self.process = Some(self.replace_process()?);
+        Ok(())
+    }
+
+    fn replace_process(&mut self) -> anyhow::Result<Process> {
+        self.kill();
+        let mut command = Command::new(&self.program);
+        command.arg(self.configuration()).args(self.is_sentinel.then_some("--sentinel"));
+        Process::start(&self.program.display().to_string(), &mut command)
+    }
+
+    /// Restarts it without its data. A full synchronization leaves a file even without persistence.
     ///
     /// # Errors
     /// Fails if it does not start.

@@ -4,6 +4,7 @@
 
 mod access;
 mod leader;
+mod loads;
 mod moving;
 mod restarts;
 mod servers;

@@ -90,11 +90,12 @@ impl Controller {
     /// Takes one event. The first is [`Input::Tick`].
     pub(crate) fn step(&mut self, input: Input, now: Duration) -> Output {
         self.turn += 1;
-        self.now = self.now.max(now);
+        let elapsed = now.saturating_sub(self.now);
+        self.now += elapsed;
         self.discount_stall();
         self.take(input);
         self.watch_servers();
-        self.diagnose();
+        self.diagnose(elapsed);
         self.note_lag();
         self.ask_members();
         if self.leadership.is_idle() && self.now >= self.leadership.retry_at() {

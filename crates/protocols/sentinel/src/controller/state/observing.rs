@@ -1,5 +1,7 @@
 //! Conclusions from the servers' replies: the master's health, and the links, lag and deviations of the replicas.
 
+use std::time::Duration;
+
 use super::Controller;
 use crate::controller::observed::{LinkTest, Observed};
 use crate::controller::{Action, Address, Info, Reply, Server, Turn};
@@ -46,15 +48,20 @@ impl Controller {
         }
     }
 
-    pub(super) fn diagnose(&mut self) {
+    /// `elapsed` is the time since the last turn.
+    pub(super) fn diagnose(&mut self, elapsed: Duration) {
         self.note_new_links();
         let found = self.find_fault();
         let Some(fault) = self.health.note_fault(found, self.turn, self.now) else { return };
         if fault.since == self.turn {
             self.alerted_at = self.now;
         }
-        // A replica cannot be linked to a failed master.
-        self.servers.values_mut().for_each(|observed| observed.linked_at = self.now);
+
+        // A replica cannot be linked to a failed master, so its time without a link stands still. A failover lets it begin anew.
+        for (address, observed) in &mut self.servers {
+            let begins_anew = self.topology.failover.is_some() || *address == self.topology.master.address;
+            observed.linked_at = if begins_anew { self.now } else { self.now.min(observed.linked_at + elapsed) };
+        }
     }
 
     /// Ends the link test of `witnesses` when the master is no longer overdue. A new link proves that it runs.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::controller::observed::Observed;
-use crate::controller::{Action, Address, Controller, Failover, Phase, Turn};
+use crate::controller::{Action, Address, Controller, Failover, Phase, Reason, Turn};
 
 /// The time between two polls of a replica while writes wait for it.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
@@ -103,8 +103,10 @@ impl Controller {
         }
         let is_troubled = self.health.fault().is_some() || self.topology.failover.is_some() || is_awaited;
         let is_failing = replica.is_some_and(|replica| !replica.is_down) && is_suspected(address);
-        // The replicas copy the master as soon as it has loaded its data, however long that takes.
-        let is_loading = address == master && info.is_some_and(|info| info.is_loading);
+        // A replica copies a restarted master as soon as both have loaded their data, however long that takes.
+        let is_compared =
+            address == master || self.health.fault().is_some_and(|fault| fault.reason == Reason::Restarted);
+        let is_loading = is_compared && info.is_some_and(|info| info.is_loading);
         if (is_recent && is_troubled) || is_loading || is_suspected(master) || is_failing {
             self.options.fast_interval()
         } else {

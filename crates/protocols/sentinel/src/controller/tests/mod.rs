@@ -3,6 +3,7 @@
 mod following;
 mod held;
 mod leader_changes;
+mod loads;
 mod membership;
 mod partial_faults;
 mod planned;

@@ -47,6 +47,7 @@ pub(super) struct Snapshot {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     pub(super) run_id: String,
+    pub(super) started_at: Duration,
     pub(super) history: String,
     /// The history before the last promotion, and the offset at its end.
     pub(super) previous: (String, usize),
@@ -88,7 +89,13 @@ pub(super) struct Model {
     /// `access` concerns only the leader.
     pub(super) is_open_to_followers: bool,
     pub(super) has_append_only_file: bool,
+    /// It answers `INFO`, but takes no write, no link and no `SLAVEOF`.
     pub(super) is_loading: bool,
+    /// The time at which the load ends by itself.
+    pub(super) loads_until: Option<Duration>,
+    /// A full copy has begun, and has not ended. Redis 7 reports no `slave_repl_offset` once it has dropped its data for
+    /// the copy, and Redis 6 from the beginning.
+    pub(super) has_forgotten_offset: bool,
     pub(super) is_disk_full: bool,
     /// The ACL forbids requests that begin with one of these texts.
     pub(super) forbidden: Vec<&'static str>,
@@ -120,6 +127,45 @@ impl Model {
             (false, true) => Loaded::Nothing,
             (false, false) => Loaded::Snapshot,
         };
+    }
+
+    /// Takes the replication ID and the offset from the RDB file of this new process. An append-only file has neither.
+    pub(super) fn restore_history(&mut self) {
+        self.uncounted = self.data.len();
+        self.backlog_start = None;
+        if self.has_append_only_file {
+            return;
+        }
+        let Some((history, uncounted)) = self.snapshot.clone().and_then(|snapshot| snapshot.history) else { return };
+        self.uncounted = uncounted;
+        self.backlog_start = Some(self.data.len());
+        if self.upstream.is_some() {
+            self.history = history;
+        } else {
+            self.previous = (history, self.data.len());
+        }
+    }
+
+    /// Lets the load of this new process take time, unless it has no data.
+    pub(super) fn load_for(&mut self, time: Duration) {
+        self.is_loading = !self.data.is_empty();
+        self.loads_until = Some(self.started_at + time);
+    }
+
+    /// Whether the offsets or the keys show that this replica has all writes of a restarted master, and further ones.
+    pub(super) fn has_provably_more_than(&self, master: &Model) -> bool {
+        let is_provable = match master.loaded {
+            Loaded::Nothing => master.data.is_empty() && self.keys() > 0,
+            Loaded::Snapshot => master.previous == (self.history.clone(), master.data.len()),
+            Loaded::AppendOnlyFile | Loaded::Unknown => false,
+        };
+        is_provable && self.data.len() > master.data.len()
+    }
+
+    fn keys(&self) -> u64 {
+        let writes = u64::try_from(self.data.len()).unwrap();
+        let deletions = u64::try_from(self.data.iter().filter(|write| **write >= DELETION).count()).unwrap();
+        (writes - 2 * deletions).saturating_sub(self.deleted_keys)
     }
 
     pub(super) fn offset(&self) -> u64 {
@@ -169,7 +215,11 @@ impl Model {
     /// Runs a command that came on `connection`. One forbidden request discards the transaction.
     pub(super) fn run(&mut self, command: &Command, connection: u64, now: Duration) -> Option<String> {
         let forbidden = self.forbidden.clone();
-        let is_allowed = |words: &Words| !forbidden.iter().any(|text| words.join(" ").starts_with(text));
+        let is_loading = self.is_loading;
+        let is_allowed = |words: &Words| {
+            let is_forbidden = forbidden.iter().any(|text| words.join(" ").starts_with(text));
+            !(is_forbidden || (is_loading && words[0] == "SLAVEOF"))
+        };
         let is_discarded = !command.transaction().iter().all(is_allowed);
         let transaction = if is_discarded { Vec::new() } else { command.transaction() };
         for words in transaction.into_iter().chain(command.afterwards()).filter(is_allowed) {
@@ -208,22 +258,22 @@ pub(super) fn listed(servers: &[Model], index: usize) -> Vec<ListedReplica> {
 pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, now: Duration) -> Info {
     let server = &servers[index];
     let offset = server.offset();
-    let writes = u64::try_from(server.data.len()).unwrap();
-    let deletions = u64::try_from(server.data.iter().filter(|write| **write >= DELETION).count()).unwrap();
     let down = server.link_lost_at.map_or(Link::NeverUp, |time| Link::DownFor(seconds((now - time).as_secs())));
+    let has_offset = server.backlog_start.is_some() && !server.has_forgotten_offset && !server.is_loading;
     let upstream = server.upstream.clone().map(|master| Upstream {
         master,
         link: if server.is_linked { Link::Up } else { down },
         is_syncing: server.copy_began.is_some_and(|time| now >= time + server.sync_delay),
-        offset: if server.backlog_start.is_some() { offset } else { 1 },
+        offset: if has_offset { offset } else { 1 },
         priority: server.priority,
         is_writable: server.is_writable,
         is_hidden: false,
     });
     let rewrites = command.is_some_and(|command| command.afterwards().iter().any(|words| words[1] == "REWRITE"));
     let may_rewrite = !server.forbidden.iter().any(|text| "CONFIG REWRITE".starts_with(text));
-    Info {
+    let mut info = Info {
         run_id: server.run_id.clone(),
+        uptime: seconds(now.saturating_sub(server.started_at).as_secs()),
         replication_id: server.history.clone(),
         previous_replication_id: server.previous.0.clone(),
         offset,
@@ -231,23 +281,37 @@ pub(super) fn info(servers: &[Model], index: usize, command: Option<&Command>, n
         replicas: listed(servers, index),
         is_loading: server.is_loading,
         is_fenced: server.is_fenced,
-        keys: (writes - 2 * deletions).saturating_sub(server.deleted_keys),
+        keys: server.keys(),
         previous_offset: u64::try_from(server.previous.1.saturating_sub(server.uncounted)).unwrap(),
         loaded: server.loaded,
         write_error: server.is_disk_full.then(|| "MISCONF".to_owned()),
         rewrite: rewrites.then(|| if may_rewrite { Ok(()) } else { Err("NOPERM".to_owned()) }),
         ip: None,
         lookup_error: None,
+    };
+
+    // The replication ID and the offset of a file count only once all its keys are read.
+    if server.is_loading {
+        info.replication_id = format!("load of {}", server.run_id);
+        info.previous_replication_id.clear();
+        info.offset = 0;
+        info.previous_offset = 0;
+        info.keys /= 2;
     }
+    info
 }
 
-/// Moves data to the replica `index`. Returns whether it finished a full copy.
+/// Ends a load that is due, and moves data to the replica `index`. Returns whether it finished a full copy.
 pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> bool {
+    if servers[index].loads_until.take_if(|end| now >= *end).is_some() {
+        servers[index].is_loading = false;
+    }
+
     let source = servers[index].upstream.as_ref().and_then(index_of);
     let Some([replica, master]) = source.and_then(|source| servers.get_disjoint_mut([index, source]).ok()) else {
         return false;
     };
-    if replica.is_dead || replica.is_hung {
+    if replica.is_dead || replica.is_hung || replica.is_loading {
         return false;
     }
     let is_cut = replica.cannot_link || replica.is_isolated || master.is_isolated;
@@ -284,6 +348,7 @@ pub(super) fn replicate(servers: &mut [Model], index: usize, now: Duration) -> b
     }
     replica.history.clone_from(&master.history);
     replica.is_linked = true;
+    replica.has_forgotten_offset = false;
     replica.copy_began = None;
     if !replica.is_lagging {
         let missing = master.data.get(replica.data.len()..).unwrap_or_default();

@@ -259,17 +259,6 @@ fn a_replica_without_the_data_is_never_promoted() {
 }
 
 #[test]
-fn a_replica_in_a_full_copy_is_never_promoted() {
-    let mut world = World::new(1);
-    world.leaders.clear();
-    world.restart(0, None);
-    world.run(milliseconds(1500));
-    world.elect();
-    world.until(milliseconds(300), |world| world.recorded("is in a full synchronization"));
-    assert!(world.commands.is_empty());
-}
-
-#[test]
 fn an_empty_restart_keeps_all_data_and_repoints_all_replicas_at_once() {
     let mut world = World::new(4);
     world.run(milliseconds(20));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::server::{self, Access, Model, address, index_of};
 use super::{milliseconds, seconds};
 use crate::controller::{
-    Action, Address, Command, Controller, Failover, Input, Mode, Options, Phase, Record, Reply, Topology,
+    Action, Address, Command, Controller, Failover, Input, Mode, Options, Phase, Record, Reply, Server, Topology,
 };
 
 /// Each request takes one tick.
@@ -45,6 +45,8 @@ pub(super) struct World {
     pub(super) steps: usize,
     pub(super) polls: usize,
     pub(super) full_copies: usize,
+    /// A leader has accepted a restarted master, although a running replica had provably more.
+    pub(super) has_kept_worse_master: bool,
     pub(super) is_writing: bool,
     pub(super) acknowledged: Vec<u64>,
     /// Whether the failure detector reports refused ports. It does not after a mass loss.
@@ -71,6 +73,7 @@ impl World {
         let options = Options {
             down_after: seconds(5),
             failover_timeout: seconds(180),
+            load_timeout: None,
             parallel_syncs: 1,
             fence: false,
             fast_failover: true,
@@ -91,6 +94,7 @@ impl World {
             steps: 0,
             polls: 0,
             full_copies: 0,
+            has_kept_worse_master: false,
             is_writing: true,
             acknowledged: Vec::new(),
             has_verdicts: true,
@@ -245,6 +249,7 @@ impl World {
             Action::Commit(change) => {
                 let applies = change.applies_to(&self.row, self.term);
                 if applies {
+                    self.has_kept_worse_master |= self.keeps_worse_master(&change.topology);
                     self.row = change.topology.clone();
                     self.records.extend(change.records.iter().cloned());
                 }
@@ -263,6 +268,20 @@ impl World {
             self.step(leader, Input::Dead(address.clone(), "refused 3 connections".to_owned()));
         }
         true
+    }
+
+    /// Whether the next row accepts a restarted master, and a replica with provably more will copy it.
+    fn keeps_worse_master(&self, next: &Topology) -> bool {
+        let known = &self.row.master;
+        let is_accepted = next.master.address == known.address && next.master.run_id != known.run_id;
+        let has_more = |replica: &Server| {
+            let server = &self.servers[index_of(&replica.address).unwrap()];
+            let follows = !server.is_dead && server.upstream.as_ref() == Some(&known.address);
+            // A replica that has missed an earlier restart of the master may have more, and still lack later writes.
+            let is_current = replica.is_eligible() && server.history == self.row.replication_id;
+            is_current && follows && server.has_provably_more_than(&self.servers[self.master()])
+        };
+        is_accepted && self.row.replicas.iter().any(has_more)
     }
 
     fn ask(&mut self, leader: usize, address: &Address, send: Option<(u64, &Command)>) -> Option<Reply> {
@@ -390,10 +409,23 @@ impl World {
         server.note_load();
     }
 
+    /// Starts a process from the server's configuration file and RDB file.
+    pub(super) fn restart_from_snapshot(&mut self, index: usize) {
+        let old = self.servers[index].clone();
+        self.restart(index, old.saved_upstream.as_ref().and_then(index_of));
+        let snapshot = old.snapshot.expect("the server has saved its data");
+        let server = &mut self.servers[index];
+        server.data.clone_from(&snapshot.data);
+        server.snapshot = Some(snapshot);
+        server.note_load();
+        server.restore_history();
+    }
+
     /// Starts an empty process at the address.
     pub(super) fn restart(&mut self, index: usize, upstream: Option<usize>) {
         self.numbers += 1;
         self.servers[index] = Model::new(&format!("{index}/{}", self.numbers), upstream.map(address));
+        self.servers[index].started_at = self.now;
         self.servers[index].note_load();
         let replicas = self.servers.iter_mut().filter(|server| server.upstream == Some(address(index)));
         replicas.for_each(|replica| replica.unlink(self.now));

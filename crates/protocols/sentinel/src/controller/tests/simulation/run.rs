@@ -278,6 +278,7 @@ impl Run {
         self.note(&format!("{} starts as {name}, with the master {:?}", address(index), old.saved_upstream));
         let server = &mut self.servers[index];
         *server = Model::new(&name, old.saved_upstream);
+        server.started_at = self.now;
         server.data = old.data;
         server.forbidden = old.forbidden;
         server.sync_delay = old.sync_delay;

@@ -4,6 +4,7 @@
 //!
 //! - Conclave loses more acknowledged writes than Sentinel. The variants of [`Outcome`] from [`Outcome::Destroyed`] on are the exceptions.
 //! - Conclave's set needs a person: after `failover-timeout`, it takes no write or lacks a replica, and Sentinel's does not.
+//! - Conclave keeps a restarted master that has provably less than a running replica.
 //! - Two servers take writes at the end.
 //!
 //! | module | job |
@@ -30,12 +31,19 @@ use std::io::Write as _;
 use self::search::{PACE, Tally};
 use self::side::Pace;
 use self::trial::Outcome::{
-    self, Diverged, Incomparable, KeptMore, KeptTheSame, LostByBoth, NotRepointed, WaitedInVain,
+    self, Diverged, Incomparable, KeptMore, KeptTheSame, LostByBoth, NotRepointed, RefusedBySentinel, WaitedInVain,
 };
 use self::trial::{Finding, Trial};
 
+/// A story of slow loads takes as long as this many stories of restarts, and takes their place.
+const SLOW_STORY_COST: usize = 3;
+
 fn number(name: &str, default: usize) -> usize {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
+}
+
+fn slow_stories() -> usize {
+    number("CONCLAVE_FUZZ_ROUNDS", 40) / 20
 }
 
 fn assert_sound(tally: &Tally) {
@@ -55,8 +63,14 @@ fn no_random_story_costs_more_than_under_sentinel() {
 
 #[test]
 fn no_story_of_many_restarts_costs_more_than_under_sentinel() {
-    let count = number("CONCLAVE_FUZZ_ROUNDS", 40);
+    let count = number("CONCLAVE_FUZZ_ROUNDS", 40) - SLOW_STORY_COST * slow_stories();
     assert_sound(&search::random(search::draw_restarts, number("CONCLAVE_FUZZ_SEED", 0), count));
+}
+
+#[test]
+fn no_story_of_slow_loads_costs_more_than_under_sentinel() {
+    let count = slow_stories().max(1);
+    assert_sound(&search::random(search::draw_slow_loads, number("CONCLAVE_FUZZ_SEED", 0), count));
 }
 
 #[test]
@@ -67,7 +81,19 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 57] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 66] = [
+    // The replica has begun to copy a master that has returned with less.
+    ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
+    // The master loads an older file for long.
+    ("rdb rdb slow-loads: kill 0, start 0, end of load", KeptMore),
+    ("rdb rdb slow-loads: kill 0, start 0, lose quorum, end of load, write, regain quorum", KeptTheSame),
+    ("rdb rdb slow-loads load-timeout: kill 0, start 0, long wait, write", KeptTheSame),
+    // The replica still loads when the master returns with less.
+    ("none rdb slow-loads: stop 1, kill 0, start 1, start 0 empty", KeptMore),
+    // The only candidate ends its load after Sentinel's attempt, and the master then returns with more.
+    ("aof aof slow-loads: cut 1, write, kill 0, kill 1, start 1, end of load, start 0", KeptTheSame),
+    ("aof aof slow-loads load-timeout: cut 1, write, kill 0, kill 1, start 1, start 0", KeptTheSame),
+    ("rdb rdb slow-loads: kill 0, start 0 empty, kill 0, start 0 older, stop 1, end of load, start 1", KeptMore),
     // The promoted replica returns with a worse disk.
     ("aof none: write, kill 0, kill 1, start 1, start 0", KeptTheSame),
     ("rdb rdb: write, stop 0, kill 1, start 1 empty, start 0", KeptTheSame),
@@ -180,6 +206,7 @@ const KNOWN_DEFECTS: [(&str, Outcome); 57] = [
         WaitedInVain,
     ),
     // One story for each further exception.
+    ("aof aof slow-loads: kill 0, start 0, end of load, write, kill 0, long wait", RefusedBySentinel),
     ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", Incomparable),
     (
         "aof none aof: kill 2, start 2, kill 0, new leader, kill 1, short wait, short wait, start 1 older, long wait, long wait",

@@ -33,6 +33,8 @@ const PACE: Pace = Pace {
     short_wait: Duration::from_secs(4),
     long_wait: Duration::from_secs(18),
     sync_delay: Duration::from_secs(1),
+    slow_load: Duration::from_secs(100),
+    load_timeout: None,
     sentinel_delay: Duration::from_secs(1),
     sentinel_retry: Duration::from_secs(360),
     prefers_last_server: false,

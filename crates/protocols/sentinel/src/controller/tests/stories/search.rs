@@ -8,7 +8,7 @@ use std::time::Duration;
 use sim::rng::Rng;
 
 use super::side::Pace;
-use super::story::{Disk, Event, HABITS, PERSISTENCE, Persistence, Story};
+use super::story::{Disk, Event, Habit, PERSISTENCE, Persistence, QUICK_HABITS, Story};
 use super::trial::{Finding, Outcome, Trial};
 
 /// A change takes less time than a poll, and a start less than a full copy. Two short waits stay below `down_after`, three do not.
@@ -22,6 +22,8 @@ pub(super) const PACE: Pace = Pace {
     short_wait: Duration::from_millis(2200),
     long_wait: Duration::from_secs(12),
     sync_delay: Duration::from_secs(1),
+    slow_load: Duration::from_secs(52),
+    load_timeout: None,
     sentinel_delay: Duration::ZERO,
     // Real Sentinels wait twice `failover-timeout`. Conclave's rule waits once, so a master may return just between the two.
     sentinel_retry: Duration::from_secs(30),
@@ -129,14 +131,14 @@ fn in_parallel(jobs: usize, job: impl Fn(usize, &mut Tally) + Sync) -> Tally {
 }
 
 /// All stories of up to `length` events: for two servers of each persistence, and for three of the same.
-/// A set has no habit, or all.
+/// A set has no habit, or all quick ones.
 pub(super) fn exhaustive(length: usize) -> Tally {
     let kinds = PERSISTENCE.map(|(persistence, _)| persistence);
     let triples = kinds.iter().map(|kind| vec![*kind; 3]);
     let pairs = kinds.iter().flat_map(|master| kinds.iter().map(|replica| vec![*master, *replica]));
     let sets: Vec<Vec<Persistence>> = triples.chain(pairs).collect();
     in_parallel(2 * sets.len(), |number, tally| {
-        let habits = HABITS.iter().map(|(habit, _)| *habit).filter(|_| number % 2 == 1).collect();
+        let habits = if number % 2 == 1 { QUICK_HABITS.to_vec() } else { Vec::new() };
         let story = Story { servers: sets[number / 2].clone(), habits, events: Vec::new() };
         tally.explore(&Trial::of(&story, PACE), length);
     })
@@ -149,7 +151,7 @@ pub(super) fn random(draw: fn(&mut Rng, usize) -> Story, first_seed: usize, coun
         let length = 5 + rng.position(10);
         let pace = Pace { prefers_last_server: rng.percent(50), ..PACE };
         let mut story = draw(&mut rng, length);
-        story.habits = HABITS.iter().map(|(habit, _)| *habit).filter(|_| rng.percent(30)).collect();
+        story.habits.extend(QUICK_HABITS.into_iter().filter(|_| rng.percent(30)));
         let trial = Trial::of(&story, pace);
         tally.judge(&if trial.judge().is_ok() { trial } else { shortened(trial, pace) });
     })
@@ -160,7 +162,7 @@ pub(super) fn draw(rng: &mut Rng, length: usize) -> Story {
     let servers: Vec<Persistence> = (0..2 + rng.below(2)).map(|_| rng.pick(&PERSISTENCE).unwrap().0).collect();
     // Without these, most stories would have no write.
     let events = [Event::all(servers.len()), vec![Event::Write; 2]].concat();
-    story_of(servers, &events, rng, length)
+    story_of(servers, Vec::new(), &events, rng, length)
 }
 
 /// A story in which three servers restart often. Most of them keep an offset on their disks, so the leader has a real choice.
@@ -175,11 +177,28 @@ pub(super) fn draw_restarts(rng: &mut Rng, length: usize) -> Story {
         events.extend([Stop(index), Stop(index), Kill(index)]);
         events.extend([Disk::Same, Disk::Same, Disk::Same, Disk::Older].map(|disk| Start(index, disk)));
     }
-    story_of(servers, &events, rng, length)
+    story_of(servers, Vec::new(), &events, rng, length)
 }
 
-fn story_of(servers: Vec<Persistence>, events: &[Event], rng: &mut Rng, length: usize) -> Story {
-    let mut story = Story { servers, habits: Vec::new(), events: Vec::new() };
+/// A story in which the servers need long to start. Most events concern the master.
+pub(super) fn draw_slow_loads(rng: &mut Rng, length: usize) -> Story {
+    use Event::*;
+    let persistence = |rng: &mut Rng| rng.pick(&PERSISTENCE).unwrap().0;
+    let servers: Vec<Persistence> = (0..2 + rng.below(2)).map(|_| persistence(rng)).collect();
+    let mut habits = vec![Habit::SlowLoads];
+    if rng.percent(30) {
+        habits.push(Habit::LoadTimeout);
+    }
+
+    let mut events = Event::all(servers.len());
+    for event in [Write, Kill(0), Start(0, Disk::Same), Start(0, Disk::Older), EndOfLoad, EndOfLoad] {
+        events.extend([event; 3]);
+    }
+    story_of(servers, habits, &events, rng, length)
+}
+
+fn story_of(servers: Vec<Persistence>, habits: Vec<Habit>, events: &[Event], rng: &mut Rng, length: usize) -> Story {
+    let mut story = Story { servers, habits, events: Vec::new() };
     while story.events.len() < length {
         story.events.extend(rng.pick(events).filter(|event| story.allows(*event)));
     }

@@ -3,8 +3,10 @@
 //! | rule | in `sentinel.c` |
 //! |---|---|
 //! | A master fails after `down-after-milliseconds` without an answer. A restart is no failure. | `sentinelCheckSubjectivelyDown` |
-//! | A Sentinel that has just started needs that time again. | the same |
-//! | Each running replica can be promoted, also an empty one, unless its link broke long before. | `sentinelSelectSlave` |
+//! | A restarted master fails if it loads for `master-reboot-down-after-period`. Otherwise `LOADING` is an answer. | the same |
+//! | A Sentinel that has just started needs these times again. | the same |
+//! | Each running replica can be promoted, also an empty or a copying one, unless its link broke long before. | `sentinelSelectSlave` |
+//! | A replica that loads can be chosen too. It rejects `SLAVEOF`, so the attempt fails. | `sentinelFailoverWaitPromotion` |
 //! | The highest offset wins, in whichever history. Then the lowest run ID. | `compareSlavesForPromotion` |
 //! | Without a replica, the next attempt comes after twice `failover-timeout`. | `sentinelStartFailoverIfNeeded` |
 //! | A replica that is a master gets `SLAVEOF` after 8 seconds, and one of another master after `failover-timeout`. | `sentinelRefreshInstanceInfo` |
@@ -67,26 +69,35 @@ impl Sentinels {
             instance.silent_since = server.is_dead.then(|| instance.silent_since.unwrap_or(self.now));
             instance.wrong_since = is_wrong.then(|| instance.wrong_since.unwrap_or(self.now));
             if !server.is_dead && server.upstream.is_some() {
-                instance.offset = server.offset();
+                instance.offset = if server.is_loading { 1 } else { server.offset() };
             }
         }
     }
 
+    /// The beginning of the master's trouble, and the time after which it counts as down.
+    fn trouble(&self) -> Option<(Duration, Duration)> {
+        let master = &self.servers[self.master];
+        match self.instances[self.master].silent_since {
+            Some(since) => Some((since, self.pace.down_after)),
+            None if master.is_loading => Some((master.started_at, self.pace.load_timeout?)),
+            None => None,
+        }
+    }
+
     fn fail_over(&mut self) {
-        let Some((silent_since, quorum_since)) = self.instances[self.master].silent_since.zip(self.quorum_since) else {
-            return;
-        };
-        let due = silent_since.max(quorum_since) + self.pace.down_after + self.pace.sentinel_delay;
+        let Some(((since, limit), quorum_since)) = self.trouble().zip(self.quorum_since) else { return };
+        let due = since.max(quorum_since) + limit + self.pace.sentinel_delay;
         if self.now < due.max(self.next_attempt) {
             return;
         }
-        let link_down_max = self.now - silent_since + 9 * self.pace.down_after;
+        let link_down_max = self.now - (since + limit) + 10 * self.pace.down_after;
         let is_good = |index: &usize| {
             let link = || server::info(&self.servers, *index, None, self.now).upstream.map(|upstream| upstream.link);
             !self.servers[*index].is_dead && !matches!(link(), Some(Link::DownFor(time)) if time > link_down_max)
         };
         let order = |index: &usize| (Reverse(self.instances[*index].offset), &self.servers[*index].run_id);
-        let Some(chosen) = (0..self.instances.len()).filter(is_good).min_by_key(order) else {
+        let chosen = (0..self.instances.len()).filter(|index| *index != self.master).filter(is_good).min_by_key(order);
+        let Some(chosen) = chosen.filter(|index| !self.servers[*index].is_loading) else {
             self.next_attempt = self.now + self.pace.sentinel_retry;
             return;
         };
@@ -113,7 +124,7 @@ impl Sentinels {
 
     fn repoint(&mut self, index: usize) {
         let server = &mut self.servers[index];
-        if !server.is_dead {
+        if !server.is_dead && !server.is_loading {
             server.follow(address(self.master), self.now);
             server.saved_upstream.clone_from(&server.upstream);
         }

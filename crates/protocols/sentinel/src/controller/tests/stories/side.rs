@@ -1,6 +1,6 @@
 //! One side of a trial: model servers under one coordinator, and the effects of events on them. Judges nothing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::super::server::{Access, DELETION, Model, Snapshot, address};
@@ -35,6 +35,10 @@ pub(super) struct Pace {
     pub(super) long_wait: Duration,
     /// The time from a replica's request to the transfer of a full copy.
     pub(super) sync_delay: Duration,
+    /// The time of a start with [`Habit::SlowLoads`].
+    pub(super) slow_load: Duration,
+    /// The value of [`Habit::LoadTimeout`].
+    pub(super) load_timeout: Option<Duration>,
     /// The time that Sentinels take beyond their timeouts, for their next `INFO` or their election.
     pub(super) sentinel_delay: Duration,
     /// The time to the next attempt of Sentinels that have found no replica.
@@ -46,6 +50,17 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    /// The times of a set with these habits.
+    pub(super) fn with(mut self, habits: &[Habit]) -> Pace {
+        if habits.contains(&Habit::DiskCopies) {
+            self.sync_delay = Duration::ZERO;
+        }
+        if habits.contains(&Habit::LoadTimeout) {
+            self.load_timeout = Some(self.down_after);
+        }
+        self
+    }
+
     pub(super) fn after(&self, event: Event) -> Duration {
         match event {
             Event::Write | Event::Delete | Event::Expire | Event::Cut(_) => self.after_change,
@@ -53,6 +68,7 @@ impl Pace {
             Event::Start(..) | Event::Heal | Event::OutsideReplica | Event::NewLeader | Event::RegainQuorum => {
                 self.after_start
             }
+            Event::EndOfLoad => self.after_start,
             Event::ShortWait => self.short_wait,
             Event::LongWait => self.long_wait,
         }
@@ -104,6 +120,7 @@ pub(super) fn conclave(servers: Vec<Model>, pace: &Pace) -> World {
     world.options.fast_failover = pace.fast_failover;
     world.options.down_after = pace.down_after;
     world.options.failover_timeout = pace.failover_timeout;
+    world.options.load_timeout = pace.load_timeout;
     world.options.forget_after = seconds(3600);
     world.elect();
     world.until(seconds(4), |world| world.row.mode() == Mode::Active && world.row.replicas.len() == replicas);
@@ -156,6 +173,8 @@ pub(super) struct Side<C> {
     position: usize,
     deletions: u64,
     has_expired: bool,
+    /// The servers with a slow load, and its end. A server without data is in the list too, so that both sides wait equally long.
+    loads: VecDeque<(usize, Duration)>,
 }
 
 impl<C: Coordinator> Side<C> {
@@ -169,6 +188,7 @@ impl<C: Coordinator> Side<C> {
             position: 0,
             deletions: 0,
             has_expired: false,
+            loads: VecDeque::new(),
         }
     }
 
@@ -177,7 +197,7 @@ impl<C: Coordinator> Side<C> {
         &self.coordinator.servers()[..self.size]
     }
 
-    /// The named master, if it has that role.
+    /// The named master, if it has that role and has loaded its data.
     pub(super) fn master(&self) -> Option<&Model> {
         Some(&self.servers()[self.coordinator.named_master()]).filter(|server| is_writable(server))
     }
@@ -229,7 +249,10 @@ impl<C: Coordinator> Side<C> {
             Event::Expire => self.has_expired = true,
             Event::Kill(index) => self.end_process(index),
             Event::Stop(index) => {
-                self.coordinator.servers_mut()[index].save();
+                // A server that still loads leaves its file as it is.
+                if !self.servers()[index].is_loading {
+                    self.coordinator.servers_mut()[index].save();
+                }
                 self.end_process(index);
             }
             Event::Start(index, disk) => self.start(index, disk),
@@ -240,6 +263,10 @@ impl<C: Coordinator> Side<C> {
             Event::LoseQuorum => self.coordinator.set_quorum(false),
             Event::RegainQuorum => self.coordinator.set_quorum(true),
             Event::ShortWait | Event::LongWait => {}
+            Event::EndOfLoad => {
+                let (_, end) = self.loads.pop_front().expect("the story allows the event");
+                self.coordinator.pass(end.saturating_sub(self.coordinator.now()));
+            }
         }
         self.expire();
         self.coordinator.pass(self.pace.after(event));
@@ -266,6 +293,7 @@ impl<C: Coordinator> Side<C> {
     }
 
     fn end_process(&mut self, index: usize) {
+        self.loads.retain(|(other, _)| *other != index);
         let now = self.coordinator.now();
         let servers = self.coordinator.servers_mut();
         servers[index].is_dead = true;
@@ -281,6 +309,7 @@ impl<C: Coordinator> Side<C> {
     fn start(&mut self, index: usize, disk: Disk) {
         let old = self.coordinator.servers()[index].clone();
         let mut server = self.pace.process(index, self.position, None);
+        server.started_at = self.coordinator.now();
         server.saved_upstream = old.saved_upstream;
         if self.habits.contains(&Habit::StartScripts) {
             let master = self.coordinator.named_master();
@@ -297,26 +326,18 @@ impl<C: Coordinator> Side<C> {
             }
             Disk::Empty => (Vec::new(), None),
         };
-        // An append-only file has no replication ID.
-        let saved = server.snapshot.clone().filter(|_| !server.has_append_only_file);
         server.note_load();
-        server.uncounted = server.data.len();
-        server.backlog_start = None;
-        if let Some((history, uncounted)) = saved.and_then(|snapshot| snapshot.history) {
-            server.uncounted = uncounted;
-            server.backlog_start = Some(server.data.len());
-            if server.upstream.is_some() {
-                server.history = history;
-            } else {
-                server.previous = (history, server.data.len());
-            }
+        server.restore_history();
+        if self.habits.contains(&Habit::SlowLoads) && disk != Disk::Empty {
+            server.load_for(self.pace.slow_load);
+            self.loads.push_back((index, server.started_at + self.pace.slow_load));
         }
         self.coordinator.servers_mut()[index] = server;
     }
 }
 
 pub(super) fn is_writable(server: &Model) -> bool {
-    !server.is_dead && server.upstream.is_none()
+    !server.is_dead && !server.is_loading && server.upstream.is_none()
 }
 
 /// The keys that a server has.

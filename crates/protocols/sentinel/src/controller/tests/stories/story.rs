@@ -28,10 +28,26 @@ pub(super) enum Habit {
     MinReplicas,
     /// A start script asks for the master, and gives the server its role.
     StartScripts,
+    /// `repl-diskless-sync no`: a full copy begins at once.
+    DiskCopies,
+    /// The data are so large that a start takes longer than nine times `down-after-milliseconds`.
+    SlowLoads,
+    /// `master-reboot-down-after-period` is set.
+    LoadTimeout,
 }
 
-pub(super) const HABITS: [(Habit, &str); 3] =
-    [(Habit::ExpiringKeys, "ttls"), (Habit::MinReplicas, "min-replicas"), (Habit::StartScripts, "scripts")];
+const HABITS: [(Habit, &str); 6] = [
+    (Habit::ExpiringKeys, "ttls"),
+    (Habit::MinReplicas, "min-replicas"),
+    (Habit::StartScripts, "scripts"),
+    (Habit::DiskCopies, "disk-copies"),
+    (Habit::SlowLoads, "slow-loads"),
+    (Habit::LoadTimeout, "load-timeout"),
+];
+
+/// The habits that any story may have. Slow loads take much longer to run, so they have stories of their own.
+pub(super) const QUICK_HABITS: [Habit; 4] =
+    [Habit::ExpiringKeys, Habit::MinReplicas, Habit::StartScripts, Habit::DiskCopies];
 
 /// The disk with which a server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,10 +82,12 @@ pub(super) enum Event {
     ShortWait,
     /// More than `down-after-milliseconds`, and than Sentinel's wait before it repoints a master.
     LongWait,
+    /// The time until the next slow load has ended.
+    EndOfLoad,
 }
 
 impl Event {
-    /// All events for this number of servers.
+    /// All events for this number of servers, if they load quickly.
     pub(super) fn all(servers: usize) -> Vec<Event> {
         use Event::*;
         let mut all = vec![Write, Delete, Expire, Heal, OutsideReplica, NewLeader, LoseQuorum, RegainQuorum];
@@ -101,6 +119,7 @@ impl fmt::Display for Event {
             Event::RegainQuorum => "regain quorum".to_owned(),
             Event::ShortWait => "short wait".to_owned(),
             Event::LongWait => "long wait".to_owned(),
+            Event::EndOfLoad => "end of load".to_owned(),
         })
     }
 }
@@ -118,6 +137,7 @@ impl Story {
         let count = |counted: Event| self.events.iter().filter(|earlier| **earlier == counted).count();
         match event {
             Event::Write | Event::ShortWait | Event::LongWait => true,
+            Event::EndOfLoad => self.loads() > 0,
             Event::Delete => count(event) < DELETIONS_MAX,
             Event::Expire | Event::OutsideReplica => count(event) == 0,
             Event::Kill(index) => self.runs(index),
@@ -132,6 +152,25 @@ impl Story {
             Event::NewLeader | Event::LoseQuorum => self.has_quorum(),
             Event::RegainQuorum => !self.has_quorum(),
         }
+    }
+
+    /// The number of slow loads that may be under way.
+    fn loads(&self) -> usize {
+        if !self.habits.contains(&Habit::SlowLoads) {
+            return 0;
+        }
+        let mut loading = Vec::new();
+        for event in &self.events {
+            match *event {
+                Event::Start(index, Disk::Same | Disk::Older) => loading.push(index),
+                Event::Kill(index) | Event::Stop(index) => loading.retain(|other| *other != index),
+                Event::EndOfLoad => {
+                    loading.remove(0);
+                }
+                _ => {}
+            }
+        }
+        loading.len()
     }
 
     /// The last event of which `says` knows the answer decides.
@@ -162,7 +201,11 @@ impl Story {
     pub(super) fn recovery(&self) -> Vec<Event> {
         let starts = (0..self.servers.len()).map(|index| Event::Start(index, Disk::Same));
         let ends = starts.chain([Event::RegainQuorum, Event::Heal]).filter(|event| self.allows(*event));
-        ends.chain([Event::LongWait]).collect()
+        let mut events: Vec<Event> = ends.collect();
+        let recovered = Story { events: [&self.events[..], &events].concat(), ..self.clone() };
+        events.extend(vec![Event::EndOfLoad; recovered.loads()]);
+        events.push(Event::LongWait);
+        events
     }
 }
 
@@ -195,7 +238,7 @@ impl FromStr for Story {
             }
         }
 
-        let all = Event::all(story.servers.len());
+        let all = [Event::all(story.servers.len()), vec![Event::EndOfLoad]].concat();
         for text in events.split(',').map(str::trim) {
             let event = all.iter().find(|event| event.to_string() == text && story.allows(**event));
             story.events.push(*event.ok_or(format!("{text:?} is no event, or cannot happen after {story}"))?);

@@ -8,7 +8,7 @@ use super::super::server::{Model, address};
 use super::super::world::World;
 use super::sentinels::Sentinels;
 use super::side::{Coordinator as _, Pace, Side, conclave, is_writable, keys};
-use super::story::{Event, Story};
+use super::story::{Event, Habit, Story};
 use crate::controller::Loaded;
 
 /// A broken rule.
@@ -16,6 +16,8 @@ use crate::controller::Loaded;
 pub(super) enum Finding {
     /// Conclave loses more acknowledged writes than Sentinel.
     KeepsLess,
+    /// Conclave keeps a restarted master that has provably less than a running replica. Sentinel does that too, so only this rule shows it.
+    KeepsWorseMaster,
     TwoMasters,
     /// Conclave's set takes no write, or lacks a replica, for good. Sentinel's set has healed.
     NeedsPerson,
@@ -41,6 +43,9 @@ pub(super) enum Outcome {
     /// Nothing showed which replica had more. One had loaded an append-only file. Or they had different histories after a run of
     /// the master that no leader saw, and Conclave took the one that had not restarted.
     Incomparable,
+    /// The master failed while a replica had had no link since before a slow load. Sentinel refused that replica, and waited for
+    /// the master. Conclave promoted it, without the writes that only the master had.
+    RefusedBySentinel,
 }
 
 /// Conclave's servers before an event in which it may choose a master.
@@ -72,10 +77,13 @@ pub(super) struct Trial {
     lost_by_both: Vec<u64>,
     /// See [`Trial::hidden_writes`].
     hidden: Vec<u64>,
+    /// The writes that Conclave's new master lacked, if its link had been down for a whole slow load.
+    lost_after_load: Vec<u64>,
 }
 
 impl Trial {
     pub(super) fn of(story: &Story, pace: Pace) -> Trial {
+        let pace = pace.with(&story.habits);
         let world = conclave(pace.servers(&story.servers), &pace);
         let sentinels = Sentinels::new(pace.servers(&story.servers), 0, pace, world.now);
         let mut trial = Trial {
@@ -91,6 +99,7 @@ impl Trial {
             diverged: Vec::new(),
             lost_by_both: Vec::new(),
             hidden: Vec::new(),
+            lost_after_load: Vec::new(),
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -108,6 +117,9 @@ impl Trial {
         self.conclave.take(event);
         if self.conclave.coordinator.master() != own {
             self.hidden.extend(self.hidden_writes(&before));
+            if self.has_promoted_after_slow_load(&before) {
+                self.lost_after_load.extend(self.conclave.lost());
+            }
         }
         self.diverged.extend(self.conclave.acknowledged.difference(&earlier).filter(|_| is_diverging));
 
@@ -154,6 +166,14 @@ impl Trial {
             holders.clone().next().is_some() && holders.all(is_incomparable)
         };
         self.conclave.lost().into_iter().filter(is_hidden).collect()
+    }
+
+    fn has_promoted_after_slow_load(&self, before: &Choice) -> bool {
+        let world = &self.conclave.coordinator;
+        let chosen = &before.servers[world.master()];
+        let is_long_unlinked =
+            !chosen.is_linked && chosen.link_lost_at.is_some_and(|time| time + self.pace.slow_load <= world.now);
+        self.story.habits.contains(&Habit::SlowLoads) && is_long_unlinked
     }
 
     /// Whether only Conclave's set has no master.
@@ -227,6 +247,9 @@ impl Trial {
         if !self.conclave.is_whole() {
             return Err(Finding::NeedsPerson);
         }
+        if self.conclave.coordinator.has_kept_worse_master {
+            return Err(Finding::KeepsWorseMaster);
+        }
 
         let lost = self.conclave.lost();
         let lost_by_sentinel = self.sentinel.lost();
@@ -238,6 +261,7 @@ impl Trial {
         // A write that Sentinel has lost too is no price of the other choice.
         let is_diverged = |write: &u64| self.diverged.contains(write) || lost_by_sentinel.contains(write);
         let is_hidden = |write: &u64| self.hidden.contains(write) || is_lost_by_both(write);
+        let is_lost_after_load = |write: &u64| self.lost_after_load.contains(write) || is_lost_by_both(write);
         let master = self.conclave.coordinator.master();
         let has_same_keys = self.conclave.master().map(keys) == self.sentinel.master().map(keys);
         match lost.len().cmp(&lost_by_sentinel.len()) {
@@ -256,6 +280,7 @@ impl Trial {
             Ordering::Greater if !lost_by_sentinel.is_empty() && lost.iter().all(is_diverged) => Ok(Outcome::Diverged),
             Ordering::Greater if lost.iter().all(is_lost_by_both) => Ok(Outcome::LostByBoth),
             Ordering::Greater if lost.iter().all(is_hidden) => Ok(Outcome::Incomparable),
+            Ordering::Greater if lost.iter().all(is_lost_after_load) => Ok(Outcome::RefusedBySentinel),
             Ordering::Greater => Err(Finding::KeepsLess),
         }
     }
