@@ -150,13 +150,14 @@ impl Controller {
         // A restarted master serves until a replica replaces it, unless it is a stranger or loads its data.
         let is_loading = observed.info().is_some_and(|info| info.is_loading);
         let is_outage = |reason| reason != Reason::Restarted || observed.is_foreign() || is_loading;
+        let is_undecided = self.loading_rival().is_some() && !self.topology().is_changing_roles();
         match self.health().fault() {
             Some(fault) if is_confirmed && !master.is_down && is_outage(fault.reason) => {
                 master.is_down = true;
                 let action = format!("marked the master {} as down", master.address);
                 records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
             }
-            Some(fault) if master.is_down && !is_outage(fault.reason) && self.loading_rival().is_some() => {
+            Some(fault) if master.is_down && !is_outage(fault.reason) && is_undecided => {
                 master.is_down = false;
                 let action = format!("marked the master {} as up", master.address);
                 records.push(Record::new(action, "it has loaded its data, and serves while a replica loads", ""));
@@ -239,6 +240,9 @@ impl Controller {
         if let Some(upstream) = upstream {
             replica.priority = Some(upstream.priority);
             replica.is_hidden = upstream.is_hidden;
+        }
+        if self.has_linked_unseen(replica) {
+            replica.is_stale = false;
         }
         if self.healthy_master().is_none() || self.topology().is_changing_roles() {
             return;

@@ -29,6 +29,21 @@ impl Controller {
         watched.max(reported)
     }
 
+    /// Whether the replica had its link back shortly before the master failed, although no poll has shown that.
+    pub(super) fn has_linked_unseen(&self, replica: &Server) -> bool {
+        let topology = self.topology();
+        let Some(info) = self.info(replica) else { return false };
+        if self.health().fault().is_none() || replica.needs_repoint || !info.follows(&topology.master.address) {
+            return false;
+        }
+
+        // The link may have led to another master. But the row lacks the replication ID of a master that no leader has watched.
+        if info.replication_id != topology.replication_id && self.master_sample().is_some() {
+            return false;
+        }
+        info.link_down().is_some_and(|time| time + ROUNDING <= self.options().stale_after())
+    }
+
     /// Whether the replica is too old to replace the restarted master, whatever their offsets say.
     pub(super) fn is_overtaken(&self, replica: &Server) -> bool {
         let sample = self.observed(&self.topology().master.address).and_then(|observed| observed.sample.as_ref());

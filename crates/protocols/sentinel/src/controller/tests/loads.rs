@@ -65,6 +65,16 @@ fn a_replica_in_a_full_copy_replaces_a_hung_master_after_down_after() {
 }
 
 #[test]
+fn a_planned_failover_takes_no_replica_in_a_full_copy_and_loses_nothing() {
+    let mut world = in_full_copy();
+    world.servers[1].sync_delay = seconds(20);
+    world.row.request_failover().unwrap();
+    world.until(seconds(15), |world| world.recorded("aborted the failover"));
+    world.settle();
+    assert_eq!((world.master(), world.lost()), (0, 0));
+}
+
+#[test]
 fn a_replica_that_has_dropped_its_data_for_a_copy_counts_as_empty() {
     let mut world = in_full_copy();
     world.servers[0].is_hung = true;
@@ -188,6 +198,17 @@ fn a_replica_that_has_long_missed_the_writes_of_a_restarted_master_is_stale() {
     world.kill(0);
     world.run(seconds(10));
     assert!(world.commands.is_empty() && world.obstacle().contains("had no link for 9 times"), "{}", world.obstacle());
+}
+
+#[test]
+fn a_replica_that_links_after_its_long_load_replaces_a_master_that_fails_before_the_next_poll() {
+    let mut world = with_older_file();
+    world.servers[1].save();
+    restart_slowly(&mut world, 1);
+    world.until(LOAD + seconds(1), |world| world.servers[1].is_linked);
+    assert!(world.row.replicas[0].is_stale);
+    world.kill(0);
+    world.until(seconds(7), |world| world.master() == 1);
 }
 
 #[test]

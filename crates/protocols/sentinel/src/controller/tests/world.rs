@@ -281,7 +281,12 @@ impl World {
             let is_current = replica.is_eligible() && server.history == self.row.replication_id;
             is_current && follows && server.has_provably_more_than(&self.servers[self.master()])
         };
-        is_accepted && self.row.replicas.iter().any(has_more)
+        // The set has gone on without that replica, if another one has followed a run of the master that no leader saw.
+        let has_gone_on = |server: &Model| {
+            let had_link = !server.is_dead && !server.is_linked && server.link_lost_at.is_some();
+            had_link && server.history != self.row.replication_id
+        };
+        is_accepted && !self.servers.iter().any(has_gone_on) && self.row.replicas.iter().any(has_more)
     }
 
     fn ask(&mut self, leader: usize, address: &Address, send: Option<(u64, &Command)>) -> Option<Reply> {

@@ -127,7 +127,8 @@ impl Trial {
         let erased = self.conclave.coordinator.servers.iter_mut().flat_map(|server| take(&mut server.erased));
         self.erased.extend(erased.filter(|_| self.story.has_quorum()));
 
-        if own == self.sound_master && own != other && matches!(event, Event::Start(index, _) if index == own) {
+        let returns = matches!(event, Event::Start(index, _) if index == own) || before.servers[own].is_loading;
+        if own == self.sound_master && own != other && returns {
             self.lost_in_wait.extend(self.conclave.lost());
         }
 
@@ -220,8 +221,11 @@ impl Trial {
         trial.compare().map_err(|finding| (finding, Box::new(trial)))
     }
 
-    /// Conclave may wait for `failover-timeout` before it promotes an empty or outdated server.
+    /// Conclave may wait for `failover-timeout` before it promotes an empty or outdated server. Loads end first.
     fn check_roles(mut self) -> Result<Trial, (Finding, Box<Trial>)> {
+        while self.wrong_roles().is_some() && self.story.allows(Event::EndOfLoad) {
+            self.take(Event::EndOfLoad);
+        }
         let deadline = self.conclave.coordinator.now + self.pace.failover_timeout;
         while let Some(finding) = self.wrong_roles() {
             if self.conclave.coordinator.now >= deadline {
