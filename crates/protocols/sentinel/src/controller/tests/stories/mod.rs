@@ -81,7 +81,7 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 66] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 67] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
@@ -204,6 +204,11 @@ const KNOWN_DEFECTS: [(&str, Outcome); 66] = [
     (
         "none rdb aof scripts: kill 0, stop 1, short wait, new leader, start 1 older, short wait, kill 2, long wait, long wait, long wait",
         WaitedInVain,
+    ),
+    // Two replicas have no offset, and the one with more has been away for longer.
+    (
+        "rdb aof aof: cut 1, kill 1, short wait, kill 2, start 1, short wait, start 2 older, stop 0, long wait",
+        Incomparable,
     ),
     // One story for each further exception.
     ("aof aof slow-loads: kill 0, start 0, end of load, write, kill 0, long wait", RefusedBySentinel),

@@ -53,6 +53,8 @@ struct Choice {
     servers: Vec<Model>,
     /// The row lacks the last replication ID of the master.
     is_history_unseen: bool,
+    /// The run IDs of the replicas that the row marks as behind.
+    lagging: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -112,7 +114,9 @@ impl Trial {
         let masters = |trial: &Trial| [trial.conclave.coordinator.master(), trial.sentinel.coordinator.named_master()];
         let [own, other] = masters(self);
         let is_history_unseen = self.conclave.servers()[own].history != self.conclave.coordinator.row.replication_id;
-        let before = Choice { servers: self.conclave.servers().to_vec(), is_history_unseen };
+        let lagging = self.conclave.coordinator.row.replicas.iter().filter(|replica| replica.is_lagging);
+        let lagging = lagging.map(|replica| replica.run_id.clone()).collect();
+        let before = Choice { servers: self.conclave.servers().to_vec(), is_history_unseen, lagging };
         let ends_process_in_wait = self.waits_alone() && matches!(event, Event::Kill(_) | Event::Stop(_));
         self.conclave.take(event);
         if self.conclave.coordinator.master() != own {
@@ -160,6 +164,7 @@ impl Trial {
         let was_linked = chosen.link_lost_at.is_some();
         let is_incomparable = |holder: &Model| {
             has_offset(holder) != has_offset(chosen)
+                || (!has_offset(holder) && before.lagging.contains(&holder.run_id))
                 || (before.is_history_unseen && was_linked && holder.history != chosen.history)
         };
         let is_hidden = |write: &u64| {
