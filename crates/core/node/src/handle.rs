@@ -67,6 +67,8 @@ pub(crate) struct Shared {
     leadership: watch::Sender<Arc<Status>>,
     /// When the status last ceased to name a leader.
     leader_lost_at: Mutex<Option<tokio::time::Instant>>,
+    /// When the status last began to name a leader, or one of another term.
+    leader_found_at: Mutex<tokio::time::Instant>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) limits: Limits,
     pub(crate) timings: Timings,
@@ -106,6 +108,7 @@ impl Shared {
             cutoffs: Cutoffs::default(),
             leadership: watch::Sender::new(Arc::new(status.clone())),
             leader_lost_at: Mutex::default(),
+            leader_found_at: Mutex::new(tokio::time::Instant::now()),
             status: watch::Sender::new(Arc::new(status)),
             hub,
             limits,
@@ -138,10 +141,19 @@ impl Shared {
         *self.leader_lost_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn leader_found_at(&self) -> tokio::time::Instant {
+        *self.leader_found_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Replaces the status, and wakes the receivers that the change concerns.
     pub(crate) fn publish_status(&self, status: Status) {
         let status = Arc::new(status);
         self.leadership.send_if_modified(|shown| {
+            // This comes first, so that no reader takes the new leader for an old one.
+            if status.leader.is_some() && (status.leader, status.term) != (shown.leader, shown.term) {
+                *self.leader_found_at.lock().unwrap_or_else(PoisonError::into_inner) = tokio::time::Instant::now();
+            }
+
             // Update both channels under this lock, so that a reader of both never goes back to an older leader.
             self.status.send_replace(Arc::clone(&status));
             let old = std::mem::replace(shown, status);
@@ -296,6 +308,10 @@ impl Handle {
     pub fn submit(&self, protocol: ProtocolId, stream: StreamId, request: Bytes) -> Pending<Reply> {
         if last_view(self.cutoff.as_ref()).is_some() {
             return Pending::failed(Failure::NotApplied(Reason::Stopping));
+        }
+        if !self.may_submit() {
+            self.abort_stream(stream);
+            return Pending::failed(Failure::NotApplied(Reason::NoLeader));
         }
         let limit = self.shared.limits.request_bytes;
         if request.len() > limit {

@@ -79,8 +79,8 @@ pub struct Meter {
     watches: AtomicI64,
     pub(super) slowest_microseconds: AtomicU64,
     is_ended: AtomicBool,
-    /// Set once the client has closed its side, with the term of the leader that served then, if any.
-    pub(crate) left_under: OnceLock<Option<u64>>,
+    /// When the client has given up a request that the server still works on.
+    pub(crate) left_at: OnceLock<tokio::time::Instant>,
     /// The tasks that wait to read and to write.
     waiting: [AtomicWaker; 2],
     /// The connection's protocol, and the member's list of connections. That list holds this meter until
@@ -105,7 +105,7 @@ impl Meter {
             watches: AtomicI64::new(0),
             slowest_microseconds: AtomicU64::new(0),
             is_ended: AtomicBool::new(false),
-            left_under: OnceLock::new(),
+            left_at: OnceLock::new(),
             waiting: Default::default(),
             member: OnceLock::new(),
         })
