@@ -391,6 +391,7 @@ async fn a_member_without_a_quorum_answers_queries_and_subscriptions() {
     let mut client = Client::connect(&last, "naming").await;
     client.ok("InstanceRequest", registration("orders", 80)).await;
     let _stopped = (first.stop().await, second.stop().await);
+    last.until_alone().await;
     assert_eq!(ports(&hosts(&client, "orders").await), [80]);
     client.ok("SubscribeServiceRequest", subscription("orders", "")).await;
     pushed(&mut client, &[80]).await;
