@@ -142,6 +142,31 @@ fn a_killed_master_is_replaced_on_every_member_and_returns_as_a_replica() {
 }
 
 #[test]
+fn a_read_takes_the_members_own_state_after_the_read_timeout_if_the_leader_is_paused() {
+    let (ensemble, sentinel) = start_members(3, &["sentinel.read_timeout=100ms"]);
+    tell(&sentinel, "MONITOR", &["127.0.0.1", "0", "2"]);
+
+    // A member that has given up its leader answers anyway. So a pause counts only if the answers come before that.
+    let read_in_pause = || {
+        let leader = ensemble.leader_known_by("m1")?;
+        let follower = if leader == "m1" { "m2" } else { "m1" };
+        let mut client = Client::connect(&ensemble.member(follower).sentinel)?;
+        client.ok(&["SENTINEL", "CKQUORUM", NAME])?;
+
+        send(ensemble.member(&leader).pid, Signal::STOP)?;
+        let quorum = client.call(&["SENTINEL", "CKQUORUM", NAME]).unwrap();
+        let master = client.ok(&["SENTINEL", "MASTER", NAME]).unwrap();
+        let known = ensemble.leader_known_by(follower).unwrap();
+        send(ensemble.member(&leader).pid, Signal::CONT)?;
+
+        ensure!(known == leader, "{follower} has given up {leader}");
+        ensure!(matches!(&quorum, Reply::Error(error) if error.starts_with("NOQUORUM")), "{quorum:?}");
+        Ok(master)
+    };
+    assert_eq!(wait_until("an answer without the leader", read_in_pause).field("ip").unwrap(), "127.0.0.1");
+}
+
+#[test]
 fn a_planned_failover_loses_no_write_and_needs_no_full_copy() {
     let (ensemble, sentinel, set) = start(1);
     let full_copies = || set.servers.iter().map(|server| server.info("sync_full").unwrap()).collect::<Vec<_>>();
