@@ -112,7 +112,9 @@ fn condition(replica: &Server) -> &'static str {
         Server { run_id, .. } if run_id.is_empty() => "no answer yet",
         Server { held: Some(_), .. } => "held",
         Server { needs_repoint: true, .. } => "not linked to the new master yet",
-        Server { is_stale: true, .. } => "too long without a link to the master",
+        Server { is_stale: true, .. } | Server { has_missed_restart: true, .. } => {
+            "too long without a link to the master"
+        }
         Server { priority: Some(0), .. } => "priority 0",
         Server { is_unlinked: true, .. } => "no link to the master",
         Server { is_lagging: true, .. } => "behind the master",

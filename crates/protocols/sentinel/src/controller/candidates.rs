@@ -184,8 +184,10 @@ impl Controller {
 
         let has_restarted = !replica.was_master && link.is_none_or(|link| link == Link::NeverUp);
         let is_empty = (has_restarted && !info.has_keys()) || info.has_dropped_data();
-        // Only a broken link tells Sentinel that. A restarted master may have even less.
-        let is_stale = replica.is_stale && matches!(link, Some(Link::DownFor(_))) && reason != Reason::Restarted;
+        // Only a broken link tells Sentinel that. A restarted master may have even less, which shows after its load.
+        let was_away = replica.is_stale || replica.has_missed_restart;
+        let is_compared = reason == Reason::Restarted && !self.is_master_loading();
+        let is_stale = was_away && info.link_down().is_some() && !is_compared;
         // After its restart, it may have linked to the former master.
         let was_absent =
             replica.is_former_master || (replica.needs_repoint && (has_restarted || history == History::Unknown));
@@ -210,7 +212,7 @@ impl Controller {
             (is_empty, "is empty"),
             (replica.held.is_some(), "is held"),
             (has_missed_failover, "has missed a failover"),
-            (replica.is_stale || (has_restarted && replica.is_lagging), "was away while the master ran"),
+            (was_away || (has_restarted && replica.is_lagging), "was away while the master ran"),
             (has_restarted && is_late, "was away at the end of the master's wait"),
             (has_restarted && may_be_late, "has restarted, and an earlier leader saw the master stop"),
         ];

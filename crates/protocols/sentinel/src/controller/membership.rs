@@ -157,7 +157,7 @@ impl Controller {
                 let action = format!("marked the master {} as down", master.address);
                 records.push(Record::new(action, fault.reason.cause(), &fault.evidence));
             }
-            Some(fault) if master.is_down && !is_outage(fault.reason) && is_undecided => {
+            Some(fault) if master.is_down && is_alive && !is_outage(fault.reason) && is_undecided => {
                 master.is_down = false;
                 let action = format!("marked the master {} as up", master.address);
                 records.push(Record::new(action, "it has loaded its data, and serves while a replica loads", ""));
@@ -243,7 +243,9 @@ impl Controller {
         }
         if self.has_linked_unseen(replica) {
             replica.is_stale = false;
+            replica.has_missed_restart = false;
         }
+        replica.has_missed_restart |= self.is_left_behind(replica);
         if self.healthy_master().is_none() || self.topology().is_changing_roles() {
             return;
         }
@@ -251,6 +253,7 @@ impl Controller {
         replica.is_lagging = observed.progress.is_lagging.unwrap_or(replica.is_lagging);
         if info.is_some_and(|info| self.is_replicating(info)) {
             replica.is_stale = false;
+            replica.has_missed_restart = false;
             replica.is_unlinked = false;
             if !replica.needs_repoint || self.is_repointed(&replica.address) {
                 replica.needs_repoint = false;

@@ -4,11 +4,14 @@
 //! For example, a master crashes and loads for two minutes. Its replica then reports two minutes, and still has every write.
 //!
 //! So the time before the crash comes from the row ([`Server::is_stale`]), and the time after it from the master's uptime.
+//!
+//! Once the master serves again, it has writes that the replica lacks until the end of its copy, which takes long too.
+//! Sentinel does not promote that replica if the master fails again, and neither does the leader ([`Server::has_missed_restart`]).
 
 use std::time::Duration;
 
 use super::observed::Observed;
-use super::{Controller, Info, Loaded, Server};
+use super::{Controller, Info, Loaded, Reason, Server};
 
 /// A replica without a link asks its master once a second. This is the time for one attempt, with a margin.
 const LINK_ATTEMPT: Duration = Duration::from_secs(2);
@@ -27,6 +30,23 @@ impl Controller {
             return watched;
         }
         watched.max(reported)
+    }
+
+    /// Whether the master serves and keeps its role so far, while the replica reports a long time without a link.
+    pub(super) fn is_left_behind(&self, replica: &Server) -> bool {
+        let reported = self.recent_info(replica, self.options().answer_wait()).and_then(Info::link_down);
+        let is_long = reported.is_some_and(|time| time > self.options().stale_after());
+        if !is_long || replica.needs_repoint || self.topology().is_changing_roles() {
+            return false;
+        }
+        if self.health().fault().is_none_or(|fault| fault.reason != Reason::Restarted) {
+            return self.healthy_master().is_some();
+        }
+
+        // A restarted master serves before the leader accepts it.
+        let master = self.observed(&self.topology().master.address).and_then(Observed::info);
+        master.is_some_and(|master| master.is_master() && !master.is_loading)
+            && !self.candidates(Reason::Restarted).ranked.first().is_some_and(|best| self.beats_restarted_master(best))
     }
 
     /// Whether the replica had its link back shortly before the master failed, although no poll has shown that.

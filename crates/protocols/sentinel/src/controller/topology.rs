@@ -80,6 +80,9 @@ pub(crate) struct Server {
     /// The IP address at which the process has last answered, if its host is a name. Members use it while DNS fails.
     #[prost(string, tag = "16")]
     pub(crate) last_ip: String,
+    /// Like `is_stale`, but the master's downtime and load count too. The replica may replace only a master with provably less.
+    #[prost(bool, tag = "17")]
+    pub(crate) has_missed_restart: bool,
 }
 
 impl Server {
@@ -261,6 +264,7 @@ impl Topology {
             server.is_lagging = false;
             server.has_late_clients = false;
             server.has_unsaved_role = false;
+            server.has_missed_restart = false;
         }
     }
 

@@ -221,22 +221,81 @@ fn restarts_of_the_master_do_not_keep_a_replica_from_becoming_stale() {
     assert!(world.row.replicas[0].is_stale);
 }
 
+/// A set whose master has loaded all data for long, and has taken writes since. The replica still waits for its copy.
+fn after_long_load() -> World {
+    let mut world = with_older_file();
+    world.restart_from_disk(0);
+    world.servers[0].load_for(LOAD);
+    world.servers[1].sync_delay = seconds(60);
+    world.until(LOAD + seconds(1), |world| world.recorded("kept the restarted master"));
+    write_briefly(&mut world);
+    world.run(seconds(10));
+    world
+}
+
 #[test]
-fn a_replica_replaces_a_master_that_fails_again_after_its_long_load() {
+fn a_master_that_fails_again_after_its_long_load_keeps_the_writes_since_then() {
     for is_leader_new in [false, true] {
-        let mut world = with_older_file();
-        world.restart_from_disk(0);
-        world.servers[0].load_for(LOAD);
-        world.servers[1].sync_delay = seconds(60);
-        world.until(LOAD + seconds(1), |world| world.recorded("kept the restarted master"));
+        let mut world = after_long_load();
+        world.configure(|options| options.load_timeout = Some(seconds(3)));
         if is_leader_new {
             world.leaders.clear();
             world.elect();
         }
-        world.run(seconds(10));
         world.kill(0);
-        world.until(seconds(7), |world| world.master() == 1);
+        world.run(seconds(200));
+        world.restart_from_disk(0);
+        world.servers[0].load_for(2 * LOAD - seconds(10));
+        world.servers[1].sync_delay = seconds(1);
+        assert_ends_with(&mut world, 0, &[]);
+        assert_eq!(world.lost(), 0);
     }
+}
+
+#[test]
+fn a_master_that_returns_empty_after_its_long_load_is_replaced() {
+    let mut world = after_long_load();
+    let data = world.servers[1].data.clone();
+    world.restart(0, None);
+    world.is_writing = true;
+    assert_ends_with(&mut world, 1, &data);
+}
+
+#[test]
+fn a_replica_that_has_copied_the_master_after_its_long_load_can_replace_it() {
+    let mut world = after_long_load();
+    world.until(seconds(60), |world| world.servers[1].is_linked);
+    world.kill(0);
+    world.until(seconds(7), |world| world.master() == 1);
+    assert_eq!(world.lost(), 0);
+}
+
+#[test]
+fn a_replica_that_is_cut_off_while_another_loads_becomes_stale() {
+    let mut world = World::new(2);
+    world.is_writing = false;
+    world.run(seconds(1));
+    world.servers.iter_mut().for_each(Model::save);
+    restart_slowly(&mut world, 1);
+    world.servers[2].cannot_link = true;
+    world.restart_from_snapshot(0);
+    world.is_writing = true;
+    world.run(seconds(60));
+    world.kill(0);
+    world.run(seconds(10));
+    assert!(world.commands.is_empty() && world.obstacle().contains("had no link for 9 times"), "{}", world.obstacle());
+}
+
+#[test]
+fn a_master_that_dies_while_it_and_a_replica_load_stays_down() {
+    let mut world = with_older_file();
+    world.servers[1].save();
+    restart_slowly(&mut world, 0);
+    restart_slowly(&mut world, 1);
+    world.run(seconds(10));
+    world.kill(0);
+    world.run(seconds(10));
+    assert!(!world.recorded("as up"), "{:#?}", world.records);
 }
 
 #[test]

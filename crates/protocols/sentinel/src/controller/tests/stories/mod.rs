@@ -81,13 +81,15 @@ fn the_search_finds_the_price_of_fast_failover() {
 }
 
 /// Each of these has failed with an earlier controller.
-const KNOWN_DEFECTS: [(&str, Outcome); 67] = [
+const KNOWN_DEFECTS: [(&str, Outcome); 68] = [
     // The replica has begun to copy a master that has returned with less.
     ("rdb rdb disk-copies: lose quorum, kill 0, start 0, regain quorum", KeptMore),
     // The master loads an older file for long.
     ("rdb rdb slow-loads: kill 0, start 0, end of load", KeptMore),
     ("rdb rdb slow-loads: kill 0, start 0, lose quorum, end of load, write, regain quorum", KeptTheSame),
     ("rdb rdb slow-loads load-timeout: kill 0, start 0, long wait, write", KeptTheSame),
+    // The master fails again before its replica has copied it.
+    ("aof aof slow-loads: kill 0, start 0, end of load, write, kill 0, long wait", KeptTheSame),
     // The replica still loads when the master returns with less.
     ("none rdb slow-loads: stop 1, kill 0, start 1, start 0 empty", KeptMore),
     // The only candidate ends its load after Sentinel's attempt, and the master then returns with more.
@@ -211,7 +213,7 @@ const KNOWN_DEFECTS: [(&str, Outcome); 67] = [
         Incomparable,
     ),
     // One story for each further exception.
-    ("aof aof slow-loads: kill 0, start 0, end of load, write, kill 0, long wait", RefusedBySentinel),
+    ("aof aof slow-loads: kill 0, start 0, lose quorum, end of load, write, kill 0", RefusedBySentinel),
     ("rdb rdb aof ttls: stop 1, short wait, short wait, kill 2, stop 0, start 1, start 2 older", Incomparable),
     (
         "aof none aof: kill 2, start 2, kill 0, new leader, kill 1, short wait, short wait, start 1 older, long wait, long wait",

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt::Write as _;
 use std::mem::take;
+use std::time::Duration;
 
 use super::super::server::{Model, address};
 use super::super::world::World;
@@ -43,8 +44,8 @@ pub(super) enum Outcome {
     /// Nothing showed which replica had more. One had loaded an append-only file. Or they had different histories after a run of
     /// the master that no leader saw, and Conclave took the one that had not restarted.
     Incomparable,
-    /// The master failed while a replica had had no link since before a slow load. Sentinel refused that replica, and waited for
-    /// the master. Conclave promoted it, without the writes that only the master had.
+    /// The master failed again in a slow load, or before a leader saw it serve. Sentinel refused the replica, whose link had been
+    /// down for the whole load, and waited. Conclave promoted it, without the writes that only the master had.
     RefusedBySentinel,
 }
 
@@ -81,6 +82,8 @@ pub(super) struct Trial {
     hidden: Vec<u64>,
     /// The writes that Conclave's new master lacked, if its link had been down for a whole slow load.
     lost_after_load: Vec<u64>,
+    /// The last time at which Conclave's master took a write while there was a quorum.
+    served_at: Duration,
 }
 
 impl Trial {
@@ -102,6 +105,7 @@ impl Trial {
             lost_by_both: Vec::new(),
             hidden: Vec::new(),
             lost_after_load: Vec::new(),
+            served_at: Duration::ZERO,
         };
         story.events.iter().for_each(|event| trial.take(*event));
         trial
@@ -118,10 +122,13 @@ impl Trial {
         let lagging = lagging.map(|replica| replica.run_id.clone()).collect();
         let before = Choice { servers: self.conclave.servers().to_vec(), is_history_unseen, lagging };
         let ends_process_in_wait = self.waits_alone() && matches!(event, Event::Kill(_) | Event::Stop(_));
+        if matches!(event, Event::Write | Event::Delete) && self.story.has_quorum() && self.conclave.takes_writes() {
+            self.served_at = self.conclave.coordinator.now;
+        }
         self.conclave.take(event);
         if self.conclave.coordinator.master() != own {
             self.hidden.extend(self.hidden_writes(&before));
-            if self.has_promoted_after_slow_load(&before) {
+            if !is_writable(&before.servers[own]) && self.has_promoted_after_slow_load(&before) {
                 self.lost_after_load.extend(self.conclave.lost());
             }
         }
@@ -162,9 +169,10 @@ impl Trial {
         let chosen = &before.servers[self.conclave.coordinator.master()];
         let has_offset = |server: &Model| server.loaded != Loaded::AppendOnlyFile || server.backlog_start.is_some();
         let was_linked = chosen.link_lost_at.is_some();
+        let is_lagging = |server: &Model| before.lagging.contains(&server.run_id);
         let is_incomparable = |holder: &Model| {
             has_offset(holder) != has_offset(chosen)
-                || (!has_offset(holder) && before.lagging.contains(&holder.run_id))
+                || (!has_offset(holder) && is_lagging(holder) && !is_lagging(chosen))
                 || (before.is_history_unseen && was_linked && holder.history != chosen.history)
         };
         let is_hidden = |write: &u64| {
@@ -177,9 +185,10 @@ impl Trial {
     fn has_promoted_after_slow_load(&self, before: &Choice) -> bool {
         let world = &self.conclave.coordinator;
         let chosen = &before.servers[world.master()];
-        let is_long_unlinked =
-            !chosen.is_linked && chosen.link_lost_at.is_some_and(|time| time + self.pace.slow_load <= world.now);
-        self.story.habits.contains(&Habit::SlowLoads) && is_long_unlinked
+        let Some(lost_at) = chosen.link_lost_at else { return false };
+        let is_long_unlinked = !chosen.is_linked && lost_at + self.pace.slow_load <= world.now;
+        let was_left_behind = self.served_at > lost_at + 10 * self.pace.down_after;
+        self.story.habits.contains(&Habit::SlowLoads) && is_long_unlinked && !was_left_behind
     }
 
     /// Whether only Conclave's set has no master.
