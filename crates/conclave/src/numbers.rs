@@ -84,3 +84,13 @@ fn pinned_numbers_keep_their_meaning() {
     let changed: Vec<&str> = PINNED.lines().filter(|line| !declared.iter().any(|table| table == line)).collect();
     assert!(changed.is_empty(), "data on disk has these tables: {changed:#?}\nthe program has: {declared:#?}");
 }
+
+#[test]
+fn the_base_level_has_the_tables_of_f4b347c1() {
+    use node::release::{BASE_VERSION, FeatureLevel, NEWEST_VERSION, Release};
+
+    let release = Release::own(&protocols::all(), NEWEST_VERSION);
+    let base = FeatureLevel::default().with_base(&release);
+    assert_eq!(base.tables.len(), 47);
+    assert!(base.tables == release.tables || release.newest > BASE_VERSION, "a new table needs a new peer protocol");
+}

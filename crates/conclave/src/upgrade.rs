@@ -1,11 +1,12 @@
 //! `conclave upgrade`: which version each member runs, and the end of a rolling upgrade, by the admin address of any member of the
 //! new version. It decides nothing.
 
+use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use admin::client::{get_json, order};
 use admin::source::Source;
-use admin::{UpgradeOrder, UpgradeReport, VersionLine};
+use admin::{UpgradeOrder, UpgradeReport, VersionLine, time_format};
 use anyhow::{Context as _, bail};
 
 use crate::cluster::Cluster;
@@ -51,34 +52,40 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The report of a member that knows of upgrades, which the first version does not; of one that can finish it, if there is one.
+/// The report of the member that knows most of the upgrade.
 async fn newest(sources: &[Source]) -> anyhow::Result<(&Source, UpgradeReport)> {
     let mut problems = Vec::new();
-    let mut waiting = None;
-    let mut finished = None;
+    let mut reports = Vec::new();
     for source in sources {
         match get_json::<UpgradeReport>(&source.admin, "/upgrade").await {
             Ok(report) if is_of_older_member(&report) => {
                 problems.push(format!("{} runs an older version", source.name));
             }
-            // A member that lacks only late tables looks finished, while a newer one waits for it.
-            Ok(report) if report.finished => finished = finished.or(Some((source, report))),
-            Ok(report) if report.waits.is_none() => return Ok(finished.unwrap_or((source, report))),
-            Ok(report) => waiting = waiting.or(Some((source, report))),
+            Ok(report) => reports.push((source, report)),
             Err(problem) => problems.push(format!("{problem:#}")),
         }
     }
-    // A member that is cut off may have missed the end of the upgrade.
-    let is_behind =
-        |report: &UpgradeReport| finished.as_ref().is_some_and(|(_, end)| report.peer_protocol < end.peer_protocol);
-    let waiting = waiting.filter(|(_, report)| !is_behind(report));
-    waiting.or(finished).with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
+
+    let best = reports.into_iter().min_by_key(|(_, report)| Reverse(knowledge(report)));
+    best.with_context(|| format!("no member of the new version reachable:\n{}", problems.join("\n")))
+}
+
+/// Ranks reports. A member that is cut off may have missed the end of the upgrade, and only the leader has the timer.
+/// An old member that reaches no new one calls the upgrade finished.
+fn knowledge(report: &UpgradeReport) -> (u16, bool, bool, bool) {
+    (report.peer_protocol, !report.finished, report.finishes_unix_milliseconds.is_some(), report.waits.is_none())
 }
 
 /// Where versions differ, only a member of the older one sees nothing to wait for.
 fn is_of_older_member(report: &UpgradeReport) -> bool {
     let versions = || report.members.iter().filter_map(|member| member.newest_peer_protocol);
     report.waits.is_none() && versions().min() != versions().max()
+}
+
+/// The sentence that tells when the way back to the old version ends.
+pub(crate) fn deadline(unix_milliseconds: u64) -> String {
+    let time = time_format::date_and_time(unix_milliseconds);
+    format!("The upgrade finishes by itself at {time} at the earliest (upgrade.settle). Then no member can go back.")
 }
 
 fn text(report: &UpgradeReport, style: Style) -> String {
@@ -93,13 +100,15 @@ fn text(report: &UpgradeReport, style: Style) -> String {
         None => "All members are upgraded. Finish with `conclave upgrade finish`; until then, they can go back to the old version.\n"
             .to_owned(),
     };
+    if let Some(time) = report.finishes_unix_milliseconds {
+        let _ = writeln!(text, "{}", deadline(time));
+    }
     text
 }
 
 fn version(member: &VersionLine) -> String {
     match (&member.version, member.newest_peer_protocol) {
         (Some(version), Some(protocol)) if member.connected => {
-            let version = if version.is_empty() { "first version" } else { version.as_str() };
             format!("{version:<13}  supports peer protocol {protocol}")
         }
         _ => "not connected".to_owned(),
@@ -119,31 +128,41 @@ mod tests {
             newest_peer_protocol: version.map(|(_, protocol)| protocol),
         };
         let members = (1..).zip(versions).map(line).collect();
-        UpgradeReport { ensemble: "e".to_owned(), peer_protocol: 3, finished: false, waits: None, members }
+        UpgradeReport {
+            ensemble: "e".to_owned(),
+            peer_protocol: 11,
+            finished: false,
+            waits: None,
+            finishes_unix_milliseconds: None,
+            members,
+        }
     }
 
     #[test]
     fn an_older_member_is_not_believed_that_the_upgrade_is_finished() {
-        let finished = |newest| UpgradeReport { finished: true, ..report([Some(("0.1.0", 3)), newest]) };
-        let mixed = finished(Some(("0.2.0", 4)));
+        let finished = |newest| UpgradeReport { finished: true, ..report([Some(("0.3.0", 11)), newest]) };
+        let mixed = finished(Some(("0.4.0", 12)));
         assert!(is_of_older_member(&mixed) && is_of_older_member(&UpgradeReport { finished: false, ..mixed.clone() }));
         assert!(!is_of_older_member(&UpgradeReport { finished: false, waits: Some("m1 is old".to_owned()), ..mixed }));
-        assert!(!is_of_older_member(&finished(Some(("0.1.0", 3)))) && !is_of_older_member(&finished(None)));
+        assert!(!is_of_older_member(&finished(Some(("0.3.0", 11)))) && !is_of_older_member(&finished(None)));
     }
 
     #[test]
     fn what_an_upgrade_waits_for_is_shown() {
         let shown = |report: &UpgradeReport| text(report, Style::for_stream(false));
         let mixed =
-            UpgradeReport { waits: Some("m2 is old".to_owned()), ..report([Some(("0.2.0", 4)), Some(("", 3))]) };
-        let expected = "e uses peer protocol 3\n\
-                        \u{20} 1  m1            0.2.0          supports peer protocol 4\n\
-                        \u{20} 2  m2            first version  supports peer protocol 3\n\
+            UpgradeReport { waits: Some("m2 is old".to_owned()), ..report([Some(("0.4.0", 12)), Some(("0.3.0", 11))]) };
+        let expected = "e uses peer protocol 11\n\
+                        \u{20} 1  m1            0.4.0          supports peer protocol 12\n\
+                        \u{20} 2  m2            0.3.0          supports peer protocol 11\n\
                         Waiting: m2 is old.\n";
         assert_eq!(shown(&mixed), expected);
-        assert!(shown(&report([Some(("0.2.0", 4)), None])).contains("  2  m2            not connected\n"));
-        let ready = report([Some(("0.2.0", 4)); 2]);
+        assert!(shown(&report([Some(("0.4.0", 12)), None])).contains("  2  m2            not connected\n"));
+        let ready = report([Some(("0.4.0", 12)); 2]);
         assert!(shown(&ready).contains("Finish with `conclave upgrade finish`"));
+        let of_leader = UpgradeReport { finishes_unix_milliseconds: Some(1_800_000_000_000), ..ready.clone() };
+        assert!(shown(&of_leader).contains("finishes by itself at 2027-01-15T08:00:00.000Z at the earliest"));
+        assert!(knowledge(&of_leader) > knowledge(&ready) && knowledge(&ready) > knowledge(&mixed));
         let finished = UpgradeReport { finished: true, ..ready };
         assert!(
             shown(&finished)

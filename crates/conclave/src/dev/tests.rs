@@ -192,6 +192,7 @@ fn report(place: usize, pid: u32, changes: &[(&str, u64, &str)]) -> Report {
         data_loss: None,
         obstacle: None,
         stop: None,
+        upgrade_finishes_unix_milliseconds: None,
         findings: Vec::new(),
         transfers: Vec::new(),
         scrub: admin::ScrubReport::default(),

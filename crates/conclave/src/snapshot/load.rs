@@ -4,11 +4,11 @@
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use admin::LoadReport;
 use admin::client::get_json_slow;
-use admin::{LoadReport, UpgradeReport};
 use anyhow::{Context as _, Error, bail, ensure};
 use frontend::Dataset;
-use frontend::live::load::{self, DataUsage, Loaded, NEEDS_UPGRADE, PEER_VERSION, Source, staged_bytes};
+use frontend::live::load::{self, DataUsage, Loaded, Source, staged_bytes};
 
 use super::progress::ProgressBar;
 use crate::cluster::Cluster;
@@ -159,15 +159,10 @@ pub(crate) async fn look(reached: &ClusterClient) -> anyhow::Result<(String, Loa
         let asked = async {
             let status = member.status().await?;
             ensure!(status.can_read, "{} has no quorum", member.name);
-            let versions = get_json_slow::<UpgradeReport>(&member.admin, None, "/upgrade").await;
-            let versions = versions.with_context(|| format!("{} tells no version: upgrade it", member.name))?;
-            if versions.peer_protocol < PEER_VERSION {
-                return Ok(None);
-            }
-            Ok(Some((status.ensemble, get_json_slow(&member.admin, None, "/load").await?)))
+            Ok((status.ensemble, get_json_slow(&member.admin, None, "/load").await?))
         };
         match asked.await {
-            Ok(found) => return found.context(NEEDS_UPGRADE),
+            Ok(found) => return Ok(found),
             Err(error) => failures.push(format!("{error:#}")),
         }
     }

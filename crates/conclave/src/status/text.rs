@@ -20,6 +20,9 @@ pub(super) fn screen(overview: &Overview, is_verbose: bool, style: Style) -> Str
             let _ = writeln!(text, "{}", style.paint(Paint::Faint, &printable(&format!("{}: {error}", member.name))));
         }
     }
+    if let Some(time) = overview.upgrade_finishes_unix_milliseconds {
+        let _ = writeln!(text, "{}", crate::upgrade::deadline(time));
+    }
     text += "\n";
     let head = ["PROTOCOL", "CONNECTIONS", "DATA", "HISTORY", "SUMMARY"];
     text += &table(head, overview.protocols.iter().map(protocol), style);

@@ -44,6 +44,7 @@ fn report(name: &str, term: u64, leader: Option<&str>) -> Report {
         data_loss: None,
         obstacle: None,
         stop: None,
+        upgrade_finishes_unix_milliseconds: None,
         findings: Vec::new(),
         transfers: Vec::new(),
         scrub: admin::ScrubReport::default(),

@@ -111,17 +111,13 @@ pub(crate) fn marked(membership: Membership, beginning: u64) -> Membership {
 /// Sets the membership's feature level for this state, so that releases that cannot read it are refused.
 ///
 /// The level lists the *optional* tables in use: those that not every release knows. If one of a protocol's optional
-/// tables has rows, all of them are listed. Otherwise the protocol could not serve until every member has reported its
-/// version. Records in the decision log also need the newest version.
+/// tables has rows, all of them are listed.
 fn using_tables_of(state: &State, protocols: &[Arc<dyn Protocol>], membership: Membership) -> Membership {
     let optional = |protocol: &Arc<dyn Protocol>| -> Vec<TableId> {
         protocol.tables().iter().map(|spec| spec.id).filter(|table| table.is_optional()).collect()
     };
     let used = protocols.iter().map(optional).filter(|tables| tables.iter().any(|table| !state.is_empty(*table)));
     let tables: BTreeSet<TableId> = used.flatten().collect();
-    if tables.is_empty() && state.decision_bytes() == 0 {
-        return membership;
-    }
     let level = FeatureLevel { version: NEWEST_VERSION, tables };
     let roster = Roster { level, ..Roster::of(&membership) };
     Membership { notes: roster.encode(), ..membership }
@@ -152,7 +148,7 @@ pub(crate) fn specs(protocols: &[Arc<dyn Protocol>]) -> Vec<TableSpec> {
 mod tests {
     use bytes::Bytes;
     use node::{Context, ProtocolId};
-    use state::{DecisionQueue, Formats, History, LeaseId, TableSpec, Transaction};
+    use state::{History, LeaseId, TableSpec, Transaction};
 
     use super::*;
 
@@ -187,20 +183,5 @@ mod tests {
         transaction.finish();
         let membership = using_tables_of(&state, &protocols, Roster::founding(&[]));
         assert_eq!(Roster::of(&membership).level.tables, [TableId(0x80), TableId(0x81)].into());
-    }
-
-    #[test]
-    fn a_restored_state_with_decisions_needs_the_newest_version() {
-        static SPECS: [TableSpec; 1] = [TableSpec { id: TableId(0x70), name: "notes", history: History::Kept }];
-        let protocols: [Arc<dyn Protocol>; 1] = [Arc::new(Tables(&SPECS))];
-        let version =
-            |state: &State| Roster::of(&using_tables_of(state, &protocols, Roster::founding(&[]))).level.version;
-        let mut state = State::new(&SPECS);
-        assert!(version(&state) < NEWEST_VERSION);
-        state.write_as(Formats::Fifth);
-        let mut transaction = state.begin(0);
-        transaction.append_decision(SPECS[0].id, DecisionQueue::Notable, b"expired");
-        transaction.finish();
-        assert_eq!(version(&state), NEWEST_VERSION);
     }
 }

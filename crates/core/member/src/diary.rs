@@ -29,12 +29,14 @@ pub struct DiaryEntry {
 pub(crate) const SNAPSHOT_FAILED: &str = "cannot write a snapshot";
 
 impl DiaryEntry {
-    /// Whether the entry is logged at level `warn`: it concerns disk space, the quota, damage, divergence or a failed
-    /// snapshot.
+    /// Whether the entry is logged at level `warn`: it concerns disk space, the quota, damage, divergence, the end of an
+    /// upgrade or a failed snapshot.
     #[must_use]
     pub fn is_warning(&self) -> bool {
-        matches!(self.kind, DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage | DiaryKind::Divergence)
-            || self.text.starts_with(SNAPSHOT_FAILED)
+        matches!(
+            self.kind,
+            DiaryKind::Space | DiaryKind::Quota | DiaryKind::Damage | DiaryKind::Divergence | DiaryKind::Upgrade
+        ) || self.text.starts_with(SNAPSHOT_FAILED)
     }
 }
 
@@ -102,6 +104,8 @@ pub enum DiaryKind {
     Patience,
     /// A protocol reported an event that matters to more than one client.
     Protocol,
+    /// An upgrade was finished, so members can no longer go back to the older version.
+    Upgrade,
     /// A kind that this version does not know; only ever read, never written.
     #[serde(other)]
     Other,
@@ -109,7 +113,7 @@ pub enum DiaryKind {
 
 impl DiaryKind {
     /// All kinds that are written.
-    pub const ALL: [DiaryKind; 30] = [
+    pub const ALL: [DiaryKind; 31] = [
         DiaryKind::Started,
         DiaryKind::Stopped,
         DiaryKind::Fatal,
@@ -140,6 +144,7 @@ impl DiaryKind {
         DiaryKind::Readiness,
         DiaryKind::Patience,
         DiaryKind::Protocol,
+        DiaryKind::Upgrade,
     ];
 
     /// The kind in one or two words.
@@ -176,6 +181,7 @@ impl DiaryKind {
             DiaryKind::Readiness => "readiness",
             DiaryKind::Patience => "patience",
             DiaryKind::Protocol => "protocol",
+            DiaryKind::Upgrade => "upgrade",
             DiaryKind::Other => "other",
         }
     }

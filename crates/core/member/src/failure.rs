@@ -84,7 +84,7 @@ pub enum Reason {
     Diverged,
     /// The member applies nothing until it has received a snapshot. The client should use another member.
     Behind,
-    /// The request names a protocol that the leader does not have (an older version, perhaps).
+    /// The request names a protocol that the leader does not have or whose tables are not in use yet.
     UnknownProtocol(crate::ProtocolName),
     /// The protocol's code panicked while it decided the request. The decision was rolled back.
     Panicked,
@@ -134,7 +134,10 @@ impl fmt::Display for Reason {
             Reason::Panicked => write!(formatter, "internal error: the request was rolled back, see the leader's log"),
             Reason::Stopping => write!(formatter, "shutting down"),
             Reason::UnknownProtocol(name) => {
-                write!(formatter, "the cluster does not support {name} yet: start all members, with one version")
+                write!(
+                    formatter,
+                    "the cluster does not support {name} yet: upgrade all members, and run `conclave upgrade finish`"
+                )
             }
         }
     }

@@ -98,7 +98,7 @@ pub use replay::{LogReplay, ReplayError};
 pub use roster::{MemberEntry, Members};
 pub use status::{
     BackupStatus, Counters, DataLoss, DiskUsage, Finding, FindingKind, MemberRole, MemberStatus, ProtocolWork,
-    RoleChange, ScrubStatus, ShortageStatus, SnapshotTransferStatus, Status,
+    RoleChange, ScrubStatus, ShortageStatus, SnapshotTransferStatus, Status, UpgradeStage,
 };
 pub use trace::{EntryTrace, RequestTrace};
 pub use usage::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};

@@ -45,8 +45,6 @@ pub enum PeerAnswer {
     NotServed,
     /// The peer is disconnected, late or overloaded, or its front end has no answer.
     Silent,
-    /// The peer's release does not support questions, so none was sent.
-    TooOld,
 }
 
 /// Questions and answers up to this many bytes use the control lane.
@@ -100,8 +98,7 @@ pub enum PeerMessage {
         /// The snapshot must reach at least this index.
         above: u64,
     },
-    /// All members have the log on disk up to this entry, so the entries may be evicted from memory. The leader sends
-    /// this only to releases that support it: see [`crate::release`].
+    /// All members have the log on disk up to this entry. Leaders of commit f4b347c1 send it, and it is ignored.
     Held {
         /// The index of the entry.
         index: u64,
@@ -345,16 +342,6 @@ impl LeaderResponse {
     pub(crate) fn after_steps(self, is_begun: bool) -> LeaderResponse {
         if is_begun { LeaderResponse::Unfinished(Box::new(self)) } else { self }
     }
-
-    /// Translates the response for a member before peer protocol 7. With `None`, no response is sent, and the request
-    /// times out with an unknown outcome.
-    pub(crate) fn for_older_member(self) -> Option<LeaderResponse> {
-        match self {
-            LeaderResponse::Unfinished(_) => None,
-            LeaderResponse::Declined(Decline::Panicked) => Some(LeaderResponse::Declined(Decline::StreamBroken)),
-            known => Some(known),
-        }
-    }
 }
 
 /// The reason why a forwarded request was not accepted.
@@ -362,7 +349,7 @@ impl LeaderResponse {
 pub enum Decline {
     /// The receiver is not the leader. The sender retries when it knows another leader.
     NotLeader,
-    /// The leader does not have this protocol, or not all members are known to have its tables.
+    /// The leader does not have this protocol, or the feature level lacks its tables.
     UnknownProtocol(ProtocolId),
     /// The request's changes do not fit one log entry, or its reply does not fit the queue to a peer.
     TooLarge {

@@ -25,7 +25,7 @@ pub struct MemberOptions {
     pub limits: Limits,
     /// Whether the effects include the applied entries, for a continuous backup.
     pub archives: bool,
-    /// The newest version of the peer protocol that this member supports. Only simulations set an older one.
+    /// The newest version of the peer protocol that this member supports. Only tests set another one.
     pub peer_version: u16,
 }
 

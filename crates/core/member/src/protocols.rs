@@ -47,7 +47,7 @@ impl Protocols {
     pub fn new(all: Vec<Arc<dyn Protocol>>) -> Protocols {
         let known = |protocol: &Arc<dyn Protocol>| {
             let tables = protocol.tables().iter().map(|table| table.id);
-            (protocol.id(), tables.filter(|table| table.is_optional() && !TableId::LATE.contains(table)).collect())
+            (protocol.id(), tables.filter(|table| table.is_optional()).collect())
         };
         let mut has_long_history = [false; TableId::GROUPS];
         for table in
@@ -73,7 +73,7 @@ impl Protocols {
         ProtocolName { id, name: stated.or_else(|| Some(self.find(id)?.tables().first()?.name)) }
     }
 
-    /// The tables of a protocol that older versions may lack, and that its requests wait for.
+    /// The tables of a protocol that older versions may lack. Its requests are declined until the feature level has them.
     pub(crate) fn optional_tables(&self, id: ProtocolId) -> &BTreeSet<TableId> {
         static NONE: BTreeSet<TableId> = BTreeSet::new();
         self.position(id).map_or(&NONE, |position| &self.known[position].1)

@@ -5,45 +5,36 @@
 //! handshake. The level is part of the membership, so it takes effect at one log index. A leader raises it only when
 //! each member has reported support for the next level, except for a founder that never responded. From then on, older
 //! releases are refused.
+//!
+//! The *base level* is that of commit f4b347c1. This release reads the files of all lower levels, but writes none of
+//! their formats, and refuses peers that lack the base level. So it can raise an old ensemble to that level with a
+//! quorum alone. It must do so before its first decision: a later leader of f4b347c1 would otherwise admit older
+//! releases to rows that they misread.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use state::{Formats, TableId};
+use state::TableId;
 
 use crate::Protocol;
 use crate::codec::{Reader, Writer};
 
-/// The first version of the peer protocol, which commit 82c7595 speaks.
-pub const FIRST_VERSION: u16 = 3;
+/// The version of the peer protocol in the oldest data folders. Handshakes announce it as the oldest version, because
+/// f4b347c1 refuses a peer whose range lacks the version of the ensemble.
+const FIRST_VERSION: u16 = 3;
+/// The version of the peer protocol at the base level.
+pub const BASE_VERSION: u16 = 11;
 /// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
 pub const NEWEST_VERSION: u16 = 11;
-/// From this version on, protocols write the rows of [`Formats::Seventh`].
-const SEVENTH_FORMATS_VERSION: u16 = 11;
-/// From this version on, members repair each other's logs without a leader, and store a committed entry in
-/// their [`DurableMark`](crate::DurableMark).
-pub(crate) const REPAIR_VERSION: u16 = 10;
-/// From this version on, members understand [questions](crate::PeerMessage::Question) and
-/// [`PeerMessage::Unfit`](crate::PeerMessage::Unfit).
-pub const QUESTIONS_VERSION: u16 = 9;
-/// From this version on, members understand [`PeerMessage::HistoryRoom`](crate::PeerMessage::HistoryRoom).
-pub(crate) const HISTORY_ROOM_VERSION: u16 = 9;
-/// From this version on, leaders write [decision tables](TableId::decision_table).
-pub const DECISIONS_VERSION: u16 = 8;
-/// From this version on, members understand announced deltas, the `client` of a forwarded request, and the responses
-/// `Panicked` and `Unfinished`.
-pub(crate) const BACKGROUND_VERSION: u16 = 7;
-/// From this version on, members understand [`PeerMessage::Held`](crate::PeerMessage::Held).
-pub(crate) const HELD_VERSION: u16 = 5;
-/// From this version on, members accept rows up to [`state::MAX_LARGE_ROW_BYTES`].
-const LARGE_ROWS_VERSION: u16 = 6;
-/// From this version on, each protocol has its own compaction point.
-const SEPARATE_HISTORIES_VERSION: u16 = 7;
+/// The optional tables of the base level. A new table does not belong here.
+const BASE_TABLES: [RangeInclusive<u8>; 8] =
+    [0x80..=0x8d, 0x90..=0x94, 0x98..=0x99, 0xa0..=0xa0, 0xb0..=0xb4, 0xc0..=0xc9, 0xd0..=0xd6, 0xe0..=0xe2];
 
 /// The features that one release of the program supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// The program's version, for display. Empty for the first release, which does not send it.
+    /// The program's version, for display.
     pub name: String,
     /// The oldest version of the peer protocol that it speaks.
     pub oldest: u16,
@@ -66,18 +57,6 @@ impl Release {
         }
     }
 
-    /// The first release, which is assumed for a peer whose handshake names none.
-    #[must_use]
-    pub fn first() -> Release {
-        Release { name: String::new(), oldest: FIRST_VERSION, newest: FIRST_VERSION, tables: BTreeSet::new() }
-    }
-
-    /// Whether the release has a [late table](TableId::LATE) that is not in `tables`.
-    pub(crate) fn has_late_table_beyond(&self, tables: &BTreeSet<TableId>) -> bool {
-        self.newest > FIRST_VERSION
-            && TableId::LATE.iter().any(|late| self.tables.contains(late) && !tables.contains(late))
-    }
-
     /// Encodes the release for the handshake.
     pub fn write(&self, writer: &mut Writer) {
         writer.u32(self.oldest.into());
@@ -97,7 +76,7 @@ impl Release {
 /// The features that all members of an ensemble support, and may therefore use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FeatureLevel {
-    /// The version of the peer protocol, which also selects the formats on disk.
+    /// The version of the peer protocol.
     pub version: u16,
     /// The optional tables that may hold rows.
     pub tables: BTreeSet<TableId>,
@@ -110,18 +89,18 @@ impl Default for FeatureLevel {
 }
 
 impl FeatureLevel {
-    /// The formats of deltas and snapshots at this level.
+    /// This level, raised to the base level as far as `release` has its tables.
     #[must_use]
-    pub fn formats(&self) -> Formats {
-        match self.version {
-            ..=FIRST_VERSION => Formats::First,
-            LARGE_ROWS_VERSION => Formats::Third,
-            SEPARATE_HISTORIES_VERSION => Formats::Fourth,
-            DECISIONS_VERSION => Formats::Fifth,
-            QUESTIONS_VERSION | REPAIR_VERSION => Formats::Sixth,
-            SEVENTH_FORMATS_VERSION.. => Formats::Seventh,
-            _ => Formats::Second,
-        }
+    pub fn with_base(&self, release: &Release) -> FeatureLevel {
+        let is_base = |table: &TableId| BASE_TABLES.iter().any(|range| range.contains(&table.0));
+        let mut tables = self.tables.clone();
+        tables.extend(release.tables.iter().copied().filter(is_base));
+        FeatureLevel { version: self.version.max(BASE_VERSION), tables }
+    }
+
+    /// Whether this level has all features of `release`.
+    pub(crate) fn has_all_of(&self, release: &Release) -> bool {
+        self.version >= release.newest && self.tables.is_superset(&release.tables)
     }
 
     /// Whether a member of this release can belong to an ensemble of this level.
@@ -162,31 +141,30 @@ fn read_tables(reader: &mut Reader) -> Option<BTreeSet<TableId>> {
 
 #[cfg(test)]
 mod tests {
-    use state::Formats::{Fifth, First, Fourth, Second, Seventh, Sixth, Third};
-
     use super::*;
 
-    #[test]
-    fn newer_formats_wait_until_all_members_take_them() {
-        let formats =
-            [3, 4, 5, 6, 7, 8, 9, 10, 11].map(|version| FeatureLevel { version, tables: BTreeSet::new() }.formats());
-        assert_eq!(formats, [First, Second, Second, Third, Fourth, Fifth, Sixth, Sixth, Seventh]);
+    fn level(version: u16, tables: &[u8]) -> FeatureLevel {
+        FeatureLevel { version, tables: tables.iter().copied().map(TableId).collect() }
+    }
+
+    fn next_release() -> Release {
+        Release { name: "1.0.0".into(), oldest: 3, newest: 12, tables: [TableId(0x80), TableId(0xf1)].into() }
     }
 
     #[test]
     fn a_release_that_lacks_a_feature_is_refused() {
-        let first = Release::first();
-        let next = Release { name: "1.0.0".into(), newest: 4, tables: [TableId(0x80)].into(), ..first.clone() };
-        let level =
-            |version, tables: &[u8]| FeatureLevel { version, tables: tables.iter().copied().map(TableId).collect() };
-        for release in [&first, &next] {
-            assert_eq!(FeatureLevel::default().check(release), Ok(()));
-        }
-        let refused = level(4, &[]).check(&first).expect_err("it is too old");
-        assert_eq!(refused, "supports peer protocol 3 to 3, and the cluster uses 4");
-        assert_eq!(level(4, &[0x80]).check(&next), Ok(()));
-        let refused = level(4, &[0x80, 0x90]).check(&next).expect_err("it lacks a table");
+        let next = next_release();
+        assert_eq!(FeatureLevel::default().check(&next), Ok(()));
+        assert_eq!(level(12, &[0x80]).check(&next), Ok(()));
+        let refused = level(13, &[]).check(&next).expect_err("it is too old");
+        assert_eq!(refused, "supports peer protocol 3 to 12, and the cluster uses 13");
+        let refused = level(12, &[0x80, 0x90]).check(&next).expect_err("it lacks a table");
         assert_eq!(refused, "does not have table 0x90, which the cluster uses");
-        assert!(level(5, &[]).check(&next).is_err());
+    }
+
+    #[test]
+    fn the_base_level_has_no_later_feature() {
+        assert_eq!(level(5, &[]).with_base(&next_release()), level(11, &[0x80]));
+        assert_eq!(level(12, &[0xf1]).with_base(&next_release()), level(12, &[0x80, 0xf1]));
     }
 }

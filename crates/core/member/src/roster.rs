@@ -12,9 +12,9 @@ use raft::{Membership, NodeId};
 use crate::MemberAddress;
 use crate::codec::{Reader, Writer};
 use crate::initial_revision::is_mark;
-use crate::release::{FIRST_VERSION, FeatureLevel, Release};
+use crate::release::{FeatureLevel, Release};
 
-/// Every release reads `FIRST_FORMAT`. All later feature levels use `FORMAT`.
+/// The format of old data folders, which lacks the level and the releases.
 const FIRST_FORMAT: u8 = 1;
 const FORMAT: u8 = 2;
 
@@ -127,8 +127,7 @@ impl Roster {
     #[must_use]
     pub fn encode(&self) -> Arc<[u8]> {
         let mut writer = Writer::default();
-        let is_first = self.level.version == FIRST_VERSION;
-        writer.u8(if is_first { FIRST_FORMAT } else { FORMAT });
+        writer.u8(FORMAT);
         writer.u64(self.identity);
         writer.u64(self.version);
         writer.u64(self.last_id);
@@ -143,12 +142,10 @@ impl Roster {
                 writer.u64(record.added_unix_milliseconds);
             }
         }
-        if !is_first {
-            self.level.write(&mut writer);
-            writer.count(self.members.len());
-            self.members.values().for_each(|record| writer.text(&record.release));
-            writer.payload(&self.rest);
-        }
+        self.level.write(&mut writer);
+        writer.count(self.members.len());
+        self.members.values().for_each(|record| writer.text(&record.release));
+        writer.payload(&self.rest);
         writer.finish().concat().into()
     }
 
@@ -305,17 +302,15 @@ mod tests {
         roster.leaving = roster.members.remove(&NodeId(1)).map(|record| (NodeId(1), record));
         membership.notes = roster.encode();
         assert_eq!(Roster::of(&membership), roster);
-        // The second format adds the level and the releases, and preserves the fields of later releases.
-        let first = membership.notes.clone();
         roster.level = FeatureLevel { version: 4, tables: [state::TableId(0x80)].into() };
         roster.members.get_mut(&NodeId(2)).expect("it is a member").release = "0.2.0".to_owned();
         roster.rest = Bytes::from_static(b"what is added later");
         membership.notes = roster.encode();
-        assert_eq!((first[0], membership.notes[0]), (1, 2));
         assert_eq!(Roster::of(&membership), roster);
-        assert!(Roster::check(&membership, &Release { newest: 3, ..Release::first() }).is_err());
+        let without_tables = Release::own(&[], 11);
+        assert!(Roster::check(&membership, &without_tables).is_err());
         let newer = [&[3], &membership.notes[1..]].concat().into();
-        let refused = Roster::check(&Membership { notes: newer, ..membership.clone() }, &Release::first());
+        let refused = Roster::check(&Membership { notes: newer, ..membership.clone() }, &without_tables);
         assert!(refused.expect_err("it is of a later release").contains("format 3"));
         for at in 0..membership.notes.len() {
             let mut damaged = membership.notes.to_vec();

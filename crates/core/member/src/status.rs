@@ -18,10 +18,8 @@ pub struct Status {
     pub ensemble: String,
     /// The version of the peer protocol that all members use: see [`crate::release`].
     pub peer_version: u16,
-    /// This member has [late tables](state::TableId::LATE) that only the end of an upgrade enables.
-    pub awaits_tables: bool,
-    /// The reason why this member, as leader, could not finish an upgrade. `None` if nothing prevents it.
-    pub upgrade_waits: Option<String>,
+    /// The stage of the upgrade to this member's release.
+    pub upgrade: UpgradeStage,
     /// This member's role.
     pub role: MemberRole,
     /// This member's term.
@@ -87,6 +85,31 @@ pub struct Status {
     pub work: BTreeMap<ProtocolId, ProtocolWork>,
     /// Counters since the start.
     pub counters: Counters,
+}
+
+/// The stage of the upgrade to a member's release.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpgradeStage {
+    /// The ensemble uses all features of that release.
+    Finished,
+    /// The member, as leader, could not finish the upgrade, for this reason.
+    Waits(String),
+    /// All members run that release, and can still go back.
+    Ready {
+        /// The time at which the leader finishes the upgrade by itself. Only the leader knows it.
+        finishes_unix_milliseconds: Option<u64>,
+    },
+}
+
+impl UpgradeStage {
+    /// The time at which this member, as leader, finishes the upgrade. A new leader begins to count again.
+    #[must_use]
+    pub fn finishes_unix_milliseconds(&self) -> Option<u64> {
+        match self {
+            UpgradeStage::Ready { finishes_unix_milliseconds } => *finishes_unix_milliseconds,
+            _ => None,
+        }
+    }
 }
 
 /// Acknowledged writes that the cluster may lack, by the indexes of their entries. Its text names them, and gives the
@@ -351,8 +374,7 @@ pub struct MemberStatus {
     pub round_trips: Histogram,
     /// Whether the member has reported a full disk.
     pub disk_full: bool,
-    /// The program version and the newest peer protocol of a connected member. The first release sends no program
-    /// version.
+    /// The program version and the newest peer protocol of a connected member.
     pub release: Option<(String, u16)>,
 }
 

@@ -194,7 +194,7 @@ fn write_answer(writer: &mut Writer, answer: &PeerAnswer) {
             writer.payload(bytes);
         }
         PeerAnswer::NotServed => writer.u8(2),
-        PeerAnswer::Silent | PeerAnswer::TooOld => writer.u8(3),
+        PeerAnswer::Silent => writer.u8(3),
     }
 }
 
@@ -389,7 +389,7 @@ fn read_vote(reader: &mut Reader) -> Option<(Term, Option<VoteRefusal>)> {
 fn write_leader_request(writer: &mut Writer, leader_request: &LeaderRequest) {
     match leader_request {
         LeaderRequest::Decide { protocol, client, stream, request } => {
-            // Kind 1 omits the client's number. Releases before `BACKGROUND_VERSION` cannot decode kind 7.
+            // Kind 1 omits the client's number.
             if *client == 0 {
                 writer.u8(1);
             } else {

@@ -45,8 +45,6 @@ pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::EntryTrace;
-pub use member::join;
-pub use member::release::{DECISIONS_VERSION, QUESTIONS_VERSION};
 pub use member::restored::{EVIDENT_JUMP, jump as revision_jump, lead_over_clock};
 pub use member::{
     Answer, Archived, BackupStatus, BadFrame, Batch, Context, Corruption, Counters, Decline, Diary, DiaryCause,
@@ -55,10 +53,11 @@ pub use member::{
     MemberEffects, MemberEntry, MemberOptions, MemberRole, MemberStatus, Members, MembershipChange, NodeId, Now,
     PeerFacts, PeerKind, PeerMessage, Peers, Protocol, ProtocolId, ProtocolWork, Published, Reason, Refused, Remaining,
     RequestTag, RoleChange, ScrubStatus, SharedHistogram, ShortageStatus, SnapshotRequest, SnapshotTransferStatus,
-    SnapshotTransferStep, Status, Step, StreamId, Timing, deciding_protocol, decode_frame, decode_logged,
+    SnapshotTransferStep, Status, Step, StreamId, Timing, UpgradeStage, deciding_protocol, decode_frame, decode_logged,
     decode_record, encode_frame, encode_missing, encode_records, id_of,
 };
 pub use member::{PeerAnswer, Topic};
+pub use member::{join, release};
 pub use random::random;
 pub use shell::{AppliedEntries, AppliedEntry, AppliedQueue, applied_queue};
 pub use view::View;

@@ -3,7 +3,7 @@
 //! A *delta* is the encoded list of one transaction's *edits*. The *feed* lists the resulting row changes for watchers.
 
 use crate::bulk_delete::Bulk;
-use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_LARGE_ROW_BYTES, Malformed};
+use crate::delta::{Delta, Edit, Edits, EditsMark, LAST_ADVANCE, MAX_ROW_BYTES, Malformed};
 use crate::feed::Pending;
 use crate::key::Key;
 use crate::state::State;
@@ -58,7 +58,7 @@ impl State {
                 {
                     return Err(Malformed::Unclaimed);
                 }
-                Edit::Put { key, value, .. } if key.len() + value.len() > MAX_LARGE_ROW_BYTES => {
+                Edit::Put { key, value, .. } if key.len() + value.len() > MAX_ROW_BYTES => {
                     return Err(Malformed::Oversized(key.len() + value.len()));
                 }
                 Edit::Compact { revision: requested } => {

@@ -12,7 +12,6 @@
 use std::iter;
 use std::ops::Bound;
 
-use crate::formats::Formats;
 use crate::key::Key;
 use crate::lease::LeaseId;
 use crate::state::State;
@@ -68,15 +67,11 @@ impl State {
 }
 
 impl Transaction<'_> {
-    /// Appends a record for a table's protocol, and evicts the oldest ones beyond the limit. Before [`Formats::Fifth`]
-    /// it does nothing, because older members lack the table.
+    /// Appends a record for a table's protocol, and evicts the oldest ones beyond the limit.
     ///
     /// # Panics
     /// If the protocol declared no table.
     pub fn append_decision(&mut self, table: TableId, queue: DecisionQueue, record: &[u8]) {
-        if self.state().formats() < Formats::Fifth {
-            return;
-        }
         let table = table.decision_table();
         let prefix = [queue as u8];
         let newest = QUEUES.iter().filter_map(|queue| self.state().queue(table, *queue).next());

@@ -11,8 +11,7 @@
 //! # Format
 //!
 //! ```text
-//! byte      format version: 1 lacks bulk deletions; 2 and 3 have the same layout (see `formats`);
-//!           4 has imported rows; 5 compacts one protocol; 6 has the layout of 5
+//! byte      format version: 6 is written; 1 to 5 have the same layout, with fewer kinds of edits
 //! byte      flags: bit 0, the transaction claimed a revision
 //! u32       number of edits, little-endian
 //! integer   the revision on which the delta was prepared
@@ -33,8 +32,6 @@
 //!            13 compact tables   table, revision: the protocol of this table
 //! ```
 //!
-//! Only a delta with an edit of kind 10 to 12 has version 4, and only one with kind 13 has version 5.
-//!
 //! Tables, kinds and owners are single bytes. Leases are eight bytes, little-endian. Keys and values are
 //! length-prefixed, and all other numbers are variable-length integers.
 //!
@@ -51,16 +48,12 @@ use crate::table::TableId;
 const FORMAT_VERSION: u8 = 6;
 const OLDEST_VERSION: u8 = 1;
 const FLAG_CLAIMS_REVISION: u8 = 1;
-const VERSION_AT: usize = 0;
 const FLAGS_AT: usize = 1;
 const COUNT_AT: usize = 2;
 
-/// The size limit of a key and its value together that all formats support. Most protocols set far smaller limits.
-pub const MAX_ROW_BYTES: usize = 16 << 20;
-
-/// The row size limit from [`crate::Formats::Third`] on: see [`crate::State::max_row_bytes`]. One such row fits into a
-/// message between members, and two fit into a snapshot block.
-pub const MAX_LARGE_ROW_BYTES: usize = 63 << 20;
+/// The size limit of a key and its value together. One such row fits into a message between members, and two fit into a
+/// snapshot block. Most protocols set far smaller limits.
+pub const MAX_ROW_BYTES: usize = 63 << 20;
 
 /// The highest revision to which a delta can advance. It leaves enough revisions for later writes.
 pub(crate) const LAST_ADVANCE: u64 = 1 << 62;
@@ -81,12 +74,6 @@ const IMPORT: u8 = 10;
 const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
 const COMPACT_TABLES: u8 = 13;
-
-/// The version of deltas with imported rows. Imports start only once all members support this version.
-const IMPORT_VERSION: u8 = 4;
-
-/// The version of deltas that compact one protocol: see [`crate::Formats::Fourth`].
-const COMPACT_TABLES_VERSION: u8 = 5;
 
 /// The reason why a delta was rejected. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -115,8 +102,8 @@ pub enum Malformed {
     /// An edit names [`LeaseId::NONE`] where it needs a lease.
     #[error("the delta names lease 0, which means none")]
     NoLease,
-    /// A row above [`MAX_LARGE_ROW_BYTES`].
-    #[error("the delta puts a row of {0} bytes, the limit is {MAX_LARGE_ROW_BYTES}")]
+    /// A row above [`MAX_ROW_BYTES`].
+    #[error("the delta puts a row of {0} bytes, the limit is {MAX_ROW_BYTES}")]
     Oversized(usize),
     /// A row of a versioned table is changed without a revision.
     #[error("the delta changes a versioned row but claims no revision")]
@@ -359,10 +346,10 @@ impl DeltaBuilder {
     }
 
     /// Writes the header, unless it is already written.
-    pub(crate) fn open(&mut self, version: u8, prepared_on: u64, time_milliseconds: u64) {
+    pub(crate) fn open(&mut self, prepared_on: u64, time_milliseconds: u64) {
         if self.bytes.is_empty() {
             self.bytes.reserve(SMALL_DELTA_BYTES);
-            self.bytes.extend_from_slice(&[version, 0, 0, 0, 0, 0]);
+            self.bytes.extend_from_slice(&[FORMAT_VERSION, 0, 0, 0, 0, 0]);
             put_integer(&mut self.bytes, prepared_on);
             put_integer(&mut self.bytes, time_milliseconds);
         }
@@ -456,10 +443,6 @@ impl DeltaBuilder {
     fn begin_edit(&mut self, kind: u8) -> &mut Vec<u8> {
         assert!(!self.bytes.is_empty(), "an edit follows the header");
         self.edits = self.edits.checked_add(1).expect("fewer edits than a transaction has bytes");
-        if kind >= IMPORT {
-            let needed = if kind == COMPACT_TABLES { COMPACT_TABLES_VERSION } else { IMPORT_VERSION };
-            self.bytes[VERSION_AT] = self.bytes[VERSION_AT].max(needed);
-        }
         self.bytes.push(kind);
         &mut self.bytes
     }

@@ -1,6 +1,6 @@
 //! Rows imported from another system. They keep their revisions and versions, which that system's clients remember.
 
-use crate::delta::{MAX_LARGE_ROW_BYTES, MAX_ROW_BYTES};
+use crate::delta::MAX_ROW_BYTES;
 use crate::lease::LeaseId;
 use crate::row::{Header, Row};
 use crate::state::FIRST_REVISION;
@@ -34,7 +34,7 @@ impl RowNumbers {
             return Err(ImportError::Numbers { created, modified, version });
         }
         let bytes = key.len() + value.iter().map(|part| part.len()).sum::<usize>();
-        if bytes > MAX_LARGE_ROW_BYTES {
+        if bytes > MAX_ROW_BYTES {
             return Err(ImportError::TooLarge(bytes));
         }
         Ok(Row::build(Header { created, modified, version, lease }, value))
@@ -56,12 +56,9 @@ pub enum ImportError {
         /// The row's version.
         version: u64,
     },
-    /// A row exceeds [`MAX_LARGE_ROW_BYTES`].
-    #[error("key and value have {0} bytes, the limit is {MAX_LARGE_ROW_BYTES}")]
+    /// A row exceeds [`MAX_ROW_BYTES`].
+    #[error("key and value have {0} bytes, the limit is {MAX_ROW_BYTES}")]
     TooLarge(usize),
-    /// A row is larger than the formats in use allow.
-    #[error("key and value have {0} bytes, the limit is {MAX_ROW_BYTES} until `conclave upgrade finish`")]
-    NeedsUpgrade(usize),
     /// The lease ID is in use, or is [`LeaseId::NONE`].
     #[error("lease ID {0:?} is taken")]
     LeaseTaken(LeaseId),

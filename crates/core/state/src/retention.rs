@@ -9,69 +9,62 @@
 use std::slice;
 
 use crate::feed::{Changes, EntryRef, Feed};
-use crate::formats::Formats;
 use crate::history::HistoryError;
 use crate::row::Row;
 use crate::state::State;
 use crate::table::TableId;
 
-/// The history above the compaction point: that of one protocol, or of all together.
+/// The history of one protocol above its compaction point.
 #[derive(Clone, Copy)]
 pub struct Retained<'a> {
-    /// Never empty.
-    feeds: &'a [Feed],
+    feed: &'a Feed,
     newest: u64,
 }
 
 impl Retained<'_> {
     /// The table by which [`Transaction::compact_tables`](crate::Transaction::compact_tables) compacts this history.
     pub fn table(&self) -> TableId {
-        self.feeds[0].table()
+        self.feed.table()
     }
 
     /// The bytes that a compaction at the current revision would free. An estimate, but the same on all members.
     pub fn bytes(&self) -> u64 {
-        self.feeds.iter().map(Feed::weight).sum()
+        self.feed.weight()
     }
 
     /// The bytes of the changes at the compaction point, which [`Retained::bytes`] excludes. These changes stay,
     /// because a watch may start there.
     pub fn bytes_at_point(&self) -> u64 {
-        self.feeds.iter().map(Feed::weight_at_point).sum()
+        self.feed.weight_at_point()
     }
 
-    /// How many revisions changed its rows. A revision that changed several protocols counts for each.
+    /// How many revisions changed its rows.
     pub fn revisions(&self) -> usize {
-        self.feeds.iter().map(Feed::revisions).sum()
+        self.feed.revisions()
     }
 
     /// The smallest revision whose compaction leaves at most `bytes` and `revisions`. It may be the current point.
     pub fn revision_leaving(&self, bytes: u64, revisions: usize) -> u64 {
         self.first_revision_where(|revision| {
-            let above = |feed: &Feed| feed.count_above(revision.max(feed.compacted()));
-            self.feeds.iter().map(|feed| feed.weight_above(revision)).sum::<u64>() <= bytes
-                && self.feeds.iter().map(above).sum::<usize>() <= revisions
+            self.feed.weight_above(revision) <= bytes && self.feed.count_above(revision) <= revisions
         })
     }
 
     /// The newest revision written before `time_milliseconds`, if it is above the compaction point. A compaction there
     /// keeps all younger history. The result is approximate if the clocks of leaders disagreed.
     pub fn revision_before(&self, time_milliseconds: u64) -> Option<u64> {
-        let of_feed = |feed: &Feed| {
-            let first_kept = self.first_revision_where(|revision| {
-                let next = feed.first_from(revision + 1);
-                next.is_none_or(|(_, entry)| entry.time_milliseconds() >= time_milliseconds)
-            });
-            let (revision, entry) = feed.last_through(first_kept)?;
-            (revision > feed.compacted() && entry.time_milliseconds() < time_milliseconds).then_some(revision)
-        };
-        self.feeds.iter().filter(|feed| feed.revisions() > 0).filter_map(of_feed).max()
+        let first_kept = self.first_revision_where(|revision| {
+            let next = self.feed.first_from(revision + 1);
+            next.is_none_or(|(_, entry)| entry.time_milliseconds() >= time_milliseconds)
+        });
+        let (revision, entry) = self.feed.last_through(first_kept)?;
+        (revision > self.feed.compacted() && entry.time_milliseconds() < time_milliseconds).then_some(revision)
     }
 
     /// Finds by binary search the first revision, from the compaction point on, for which the monotonic `holds` is
     /// true. Returns the newest revision if there is none.
     fn first_revision_where(&self, holds: impl Fn(u64) -> bool) -> u64 {
-        let mut low = self.feeds.iter().map(Feed::compacted).min().unwrap_or_default();
+        let mut low = self.feed.compacted();
         let mut high = self.newest;
         while low < high {
             let middle = low + (high - low) / 2;
@@ -86,15 +79,9 @@ impl Retained<'_> {
 }
 
 impl State {
-    /// Whether one protocol can be compacted alone. Otherwise all protocols share one compaction point.
-    pub fn has_separate_histories(&self) -> bool {
-        self.formats() >= Formats::Fourth || self.own_points().next().is_some()
-    }
-
-    /// The histories that can be compacted independently: one for each protocol, or one for all.
+    /// The history of each protocol.
     pub fn histories(&self) -> impl Iterator<Item = Retained<'_>> {
-        let together = if self.has_separate_histories() { 1 } else { usize::MAX };
-        self.feeds().chunks(together).map(|feeds| Retained { feeds, newest: self.revision() })
+        self.feeds().iter().map(|feed| Retained { feed, newest: self.revision() })
     }
 
     /// [`Retained::bytes`] of all protocols.

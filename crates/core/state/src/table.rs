@@ -58,10 +58,6 @@ impl TableId {
     pub fn is_optional(self) -> bool {
         !matches!(self.0, 0x10..=0x12 | 0x20..=0x25 | 0x60..=0x6e | 0x70..=0x7e)
     }
-
-    /// Optional tables that were added to an existing protocol. That protocol's requests do not wait until all members
-    /// have them, but check [`State::may_write`](crate::State::may_write).
-    pub const LATE: [TableId; 2] = [TableId(0xd5), TableId(0xd6)];
 }
 
 impl fmt::Display for TableId {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use crate::bulk_delete::Bulk;
 use crate::decisions::DEFAULT_DECISION_RECORDS;
-use crate::delta::{BuilderMark, DeltaBuilder};
+use crate::delta::{BuilderMark, DeltaBuilder, MAX_ROW_BYTES};
 use crate::feed::Pending;
 use crate::history::HistoryError;
 use crate::key::Key;
@@ -39,8 +39,6 @@ pub struct Transaction<'a> {
     /// Whether [`Transaction::allow_postponing`] was called.
     may_postpone: bool,
     postponed: bool,
-    /// Whether [`Transaction::mark`] has forced a delta.
-    is_marked: bool,
     /// The work of this thread when the transaction began.
     began: Work,
     /// The cost and the written bytes at which [`Transaction::is_spent`] becomes true.
@@ -77,7 +75,6 @@ impl<'a> Transaction<'a> {
             postpone_threshold: usize::MAX,
             may_postpone: false,
             postponed: false,
-            is_marked: false,
             began: Work::so_far(),
             budget: (u64::MAX, u64::MAX),
             decision_records: DEFAULT_DECISION_RECORDS,
@@ -151,7 +148,7 @@ impl<'a> Transaction<'a> {
     /// Puts a row: creates it, or replaces its value and its lease.
     ///
     /// # Panics
-    /// If the table was not declared, or key and value together exceed [`State::max_row_bytes`].
+    /// If the table was not declared, or key and value together exceed [`MAX_ROW_BYTES`].
     pub fn put(&mut self, table: TableId, key: &[u8], value: &[u8], lease: LeaseId) {
         self.put_parts(table, key, &[value], lease);
     }
@@ -162,8 +159,7 @@ impl<'a> Transaction<'a> {
     /// As [`Transaction::put`].
     pub fn put_parts(&mut self, table: TableId, key: &[u8], value: &[&[u8]], lease: LeaseId) {
         let bytes = key.len() + value.iter().map(|part| part.len()).sum::<usize>();
-        let limit = self.state.max_row_bytes();
-        assert!(bytes <= limit, "a row of {bytes} bytes, the limit is {limit}");
+        assert!(bytes <= MAX_ROW_BYTES, "a row of {bytes} bytes, the limit is {MAX_ROW_BYTES}");
         debug_assert!(
             lease == LeaseId::NONE || self.state.lease(lease).is_some(),
             "a row is attached to lease {lease}, which does not exist"
@@ -261,8 +257,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Moves the compaction point of a table's protocol to `revision`: reads there and above still work, those below do
-    /// not any more. Until the state [has separate histories](State::has_separate_histories), it moves that of all
-    /// protocols.
+    /// not any more.
     ///
     /// # Errors
     /// `Compacted` if the compaction point is there or above already; `Future` if the revision is in the future.
@@ -271,9 +266,6 @@ impl<'a> Transaction<'a> {
     /// # Panics
     /// If the protocol declared no table.
     pub fn compact_tables(&mut self, table: TableId, revision: u64) -> Result<(), HistoryError> {
-        if !self.state.has_separate_histories() {
-            return self.compact(revision);
-        }
         self.open_to_compact(self.state.compacted_of(table), revision)?;
         self.delta.compact_tables(table, revision);
         self.state.edit_compact_tables(table, revision);
@@ -325,13 +317,6 @@ impl<'a> Transaction<'a> {
         self.state.clone_from(&savepoint.state);
     }
 
-    /// Forces a delta even if nothing changes. This puts the current format version into the log, so that older
-    /// releases refuse the log.
-    pub fn mark(&mut self) {
-        self.open();
-        self.is_marked = true;
-    }
-
     /// Ends the transaction and gives its delta; `None` if nothing was changed or claimed.
     pub fn finish(mut self) -> Option<Bytes> {
         if !self.wrote() {
@@ -339,9 +324,8 @@ impl<'a> Transaction<'a> {
         }
         let claimed = self.claimed();
         self.state.seal(self.time_milliseconds, std::mem::take(&mut self.pending));
-        // Reset the fields that `drop` checks for unfinished writes.
+        // Reset the field that `drop` checks for unfinished writes.
         self.prepared_on = self.state.revision();
-        self.is_marked = false;
         Some(Bytes::from(std::mem::take(&mut self.delta).finish(claimed)))
     }
 
@@ -367,11 +351,11 @@ impl<'a> Transaction<'a> {
     }
 
     fn wrote(&self) -> bool {
-        self.claimed() || self.is_marked || !self.delta.is_empty()
+        self.claimed() || !self.delta.is_empty()
     }
 
     fn open(&mut self) {
-        self.delta.open(self.state.formats().delta_version(), self.prepared_on, self.time_milliseconds);
+        self.delta.open(self.prepared_on, self.time_milliseconds);
     }
 }
 

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Json, Response};
-use frontend::live::load::{DataUsage, NEEDS_UPGRADE, PEER_VERSION};
+use frontend::live::load::DataUsage;
 use frontend::live::refusal;
 use node::{Handle, ProtocolId, Reason, StreamId};
 use serde::{Deserialize, Serialize};
@@ -59,11 +59,7 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
 
 /// Makes sure that all members can take the rows of a protocol before its load begins. The error is the answer to the order.
 pub(crate) async fn admit(handle: &Handle, protocol: ProtocolId) -> Result<(), Response> {
-    // The first order would end an upgrade, so the leader is not asked.
-    if handle.status().peer_version < PEER_VERSION {
-        return Err(refusal(NEEDS_UPGRADE).into_response());
-    }
-    // The protocol refuses an empty request, but like any request it brings the protocol's optional tables into use.
+    // The protocol refuses an empty request, but first the leader checks that all members have its tables.
     match handle.submit(protocol, StreamId::NONE, Bytes::new()).await {
         Ok(_) => Ok(()),
         Err(failure) if matches!(failure.reason(), Reason::UnknownProtocol(_)) => {

@@ -47,6 +47,8 @@ pub struct Overview {
     pub can_commit: bool,
     /// The further voters that may fail before the quorum is lost. Only voters that make progress count.
     pub failures_tolerated: usize,
+    /// When an upgrade finishes by itself, at the earliest. Until then the members can go back.
+    pub upgrade_finishes_unix_milliseconds: Option<u64>,
     /// All members, in the order of their IDs.
     pub members: Vec<MemberRow>,
     /// The protocols that a member serves.
@@ -172,7 +174,9 @@ impl Overview {
                 && !is_stalled
                 && !is_catching_up(voter, current, &ranked)
         };
+        let upgrade_end = |answer: &Answer| answer.report.as_ref().ok()?.upgrade_finishes_unix_milliseconds;
         Some(Overview {
+            upgrade_finishes_unix_milliseconds: answers.iter().find_map(upgrade_end),
             ensemble: current.ensemble.clone(),
             reported_by: current.name.clone(),
             leader: current.leader.clone(),

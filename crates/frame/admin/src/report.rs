@@ -87,6 +87,9 @@ pub struct Report {
     /// `NAME.quota_bytes` of the protocols that have one.
     #[serde(default)]
     pub protocol_quota_bytes: BTreeMap<String, u64>,
+    /// When this member, as leader, finishes an upgrade by itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade_finishes_unix_milliseconds: Option<u64>,
     /// All members.
     pub members: Vec<MemberReport>,
     /// Changes of role, term or leader; the newest last.
@@ -261,6 +264,7 @@ impl Report {
             memory: None,
             disk: status.disk,
             protocol_quota_bytes: by_protocol(status, |usage| usage.quota_bytes),
+            upgrade_finishes_unix_milliseconds: status.upgrade.finishes_unix_milliseconds(),
             members: status
                 .members
                 .iter()

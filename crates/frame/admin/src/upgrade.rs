@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Json, Response};
-use node::{Handle, Status};
+use node::{Handle, Status, UpgradeStage};
 use serde::{Deserialize, Serialize};
 
 use crate::members::Failed;
@@ -21,6 +21,8 @@ pub struct UpgradeReport {
     pub finished: bool,
     /// Why the upgrade cannot be finished at present.
     pub waits: Option<String>,
+    /// When the leader finishes the upgrade by itself, at the earliest. Only the leader tells it.
+    pub finishes_unix_milliseconds: Option<u64>,
     /// All members.
     pub members: Vec<VersionLine>,
 }
@@ -34,7 +36,7 @@ pub struct VersionLine {
     pub name: String,
     /// The member that answers has a connection to it.
     pub connected: bool,
-    /// Empty for the first version, which does not tell it.
+    /// The version of its program.
     pub version: Option<String>,
     /// The newest peer protocol that it supports.
     pub newest_peer_protocol: Option<u16>,
@@ -57,13 +59,16 @@ impl UpgradeReport {
             version: member.release.as_ref().map(|(version, _)| version.clone()),
             newest_peer_protocol: member.release.as_ref().map(|(_, newest)| *newest),
         };
-        let own = status.member(status.id).and_then(|own| own.release.as_ref());
-        let finished = own.is_some_and(|(_, newest)| status.peer_version >= *newest) && !status.awaits_tables;
+        let waits = match &status.upgrade {
+            UpgradeStage::Waits(reason) => Some(reason.clone()),
+            _ => None,
+        };
         UpgradeReport {
             ensemble: status.ensemble.clone(),
             peer_protocol: status.peer_version,
-            finished,
-            waits: status.upgrade_waits.clone().filter(|_| !finished),
+            finished: status.upgrade == UpgradeStage::Finished,
+            waits,
+            finishes_unix_milliseconds: status.upgrade.finishes_unix_milliseconds(),
             members: status.members.iter().map(line).collect(),
         }
     }
@@ -90,7 +95,7 @@ async fn finish(handle: &Handle) -> Result<UpgradeReport, Failed> {
     if report.finished {
         return Ok(report);
     }
-    // A leader of an older version does not understand the order.
+    // A leader of an older version would report success, and raise nothing.
     if let Some(why) = report.waits {
         return Err(node::Refused::Invalid(why).into());
     }

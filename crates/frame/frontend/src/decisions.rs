@@ -1,7 +1,7 @@
 //! The decision log: subject, action, cause and evidence of a leader's decisions, for `conclave why`. Knows no protocol.
 //!
 //! A record is a row of the protocol's [decision table](state::TableId::decision_table), so it commits with its decision or not at
-//! all. No decision may depend on a record: older members write none, and old records are evicted.
+//! all. No decision may depend on a record: old records are evicted.
 //!
 //! ```text
 //! u64 unix time in milliseconds, u64 term, then subject, action, cause and evidence, each behind its u16 length; all little-endian
@@ -73,7 +73,7 @@ impl DecisionLog {
         DecisionLog(table)
     }
 
-    /// Appends a record, and evicts the oldest one beyond `limits.decision_records`. It does nothing before peer protocol 8.
+    /// Appends a record, and evicts the oldest one beyond `limits.decision_records`.
     ///
     /// Record a decision once, and only if it changes something. Its cost must not depend on the number of changed rows.
     pub fn record(self, context: &Context, transaction: &mut Transaction<'_>, decision: Decision<'_>) {
@@ -177,7 +177,7 @@ impl fmt::Display for DecisionRecord {
 #[cfg(test)]
 mod tests {
     use node::NodeId;
-    use state::{DEFAULT_DECISION_RECORDS, Formats, History, TableSpec};
+    use state::{DEFAULT_DECISION_RECORDS, History, TableSpec};
 
     use super::*;
 
@@ -192,7 +192,6 @@ mod tests {
 
     fn recorded_with<'a>(expiry: Option<Expiry>, decisions: impl IntoIterator<Item = Decision<'a>>) -> State {
         let mut state = State::new(&[TableSpec { id: TABLE, name: "rows", history: History::Kept }]);
-        state.write_as(Formats::Fifth);
         let mut transaction = state.begin(0x0102);
         for decision in decisions {
             LOG.record(&Context { random: 0, origin: NodeId(1), term: 3, expiry }, &mut transaction, decision);

@@ -12,7 +12,7 @@ use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
 use axum::routing::get;
-use node::{DECISIONS_VERSION, Handle, ProtocolId, View};
+use node::{Handle, ProtocolId, View};
 use serde::{Deserialize, Serialize};
 use state::State;
 use tokio::sync::Semaphore;
@@ -193,10 +193,6 @@ impl Route {
                 "This answer may be outdated: no leader confirmed the state of {} (log entry {}).",
                 status.name, view.index
             ));
-        }
-        // A member that has not applied its log knows only an earlier version of the cluster.
-        if is_current && self.component.front_end().is_some() && status.peer_version < DECISIONS_VERSION {
-            notes.push("No decision is recorded before the upgrade is finished: see `conclave upgrade status`.".into());
         }
         let load = self.log.filter(|_| !subject.is_empty()).and_then(|log| log.last_load(view));
         notes.extend(load.map(|load| format!("A backup replaced the data of this protocol in term {}.", load.term)));

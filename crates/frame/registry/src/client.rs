@@ -85,7 +85,7 @@ pub async fn submit_audited(
     decided
 }
 
-/// The hold time that is in force: 0 until all members know holds.
+/// The hold time that is in force: 0 while a leader of commit f4b347c1 runs a cluster whose members ignore holds.
 #[must_use]
 pub fn hold_milliseconds(member: &Handle, limits: Limits) -> u64 {
     if member.status().peer_version >= PRESENCE_VERSION { limits.hold_milliseconds } else { 0 }

@@ -32,11 +32,11 @@ impl Value {
         output.into()
     }
 
-    /// The same for the leader's reply. If all members can read that, a line with the limit stands before a refusal.
+    /// The same for the leader's reply. A line with the limit stands before a refusal.
     #[must_use]
-    pub fn to_reply(&self, names_limit: bool) -> Bytes {
+    pub fn to_reply(&self) -> Bytes {
         let mut output = Vec::new();
-        if names_limit && let Value::OverLimit(refusal) = self {
+        if let Value::OverLimit(refusal) = self {
             put_line(b'|', &refusal.limit, &mut output);
         }
         put(self, Form::Lossless, &mut output);

@@ -245,7 +245,7 @@ pub(crate) fn allowed_reply_bytes(request: &[u8]) -> usize {
     bytes.filter(|bytes| *bytes > 0).unwrap_or(usize::MAX)
 }
 
-/// The address of the client of an encoded request. A member of an older version sends none.
+/// The address of the client of an encoded request.
 pub(crate) fn client_address(request: &[u8]) -> Option<SocketAddr> {
     extension::<Origin>(request)?.address.parse().ok()
 }

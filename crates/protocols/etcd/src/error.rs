@@ -73,7 +73,7 @@ pub enum Refusal {
     AnswerTooLarge = 57,
     TooManyKeys = 58,
     TooManyDeletions = 59,
-    /// Only for a row that no cluster of an older version can write, so its members need not know this number.
+    /// Only a leader of commit f4b347c1 sends it, in a cluster below peer protocol 6.
     RowNeedsUpgrade = 60,
     /// The reply needs more memory than the asking member has reserved. That member asks again, so no client sees it.
     ReplyNotAllowed = 61,

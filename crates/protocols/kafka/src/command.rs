@@ -76,9 +76,6 @@ structure! {
     }
 }
 
-/// The last byte of a [`Command::Fence`] without evidence. The value 1 is reserved.
-const PORTS_REFUSED: u8 = 0;
-
 /// A command for the leader.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Command {
@@ -100,14 +97,13 @@ pub(crate) enum Command {
     /// This member leads now, or the members or their addresses changed. The first one begins the metadata log; each one in a new
     /// term begins an epoch. The same again changes nothing. A cluster without SCRAM users and topics gets `first_users`.
     Begin { leader: i32, voters: Vec<Voter>, cluster_id: String, first_users: Vec<UserScramCredentialRecord> },
-    /// The ports of a broker refuse connections. Nothing happens if it has another epoch or no session. Older leaders know the command
-    /// only without `evidence`, and reply [`Reply::Malformed`] otherwise.
-    Fence { broker: i32, epoch: i64, evidence: Option<String> },
+    /// The ports of a broker refuse connections. Nothing happens if it has another epoch or no session.
+    Fence { broker: i32, epoch: i64, evidence: String },
     /// Drops the batches that end below an offset. The last batch always stays.
     Trim { before: i64 },
     /// Periodic work: preferred leaders, unclean elections where they are allowed.
     Tick,
-    /// The same without preferred leaders: it finishes interrupted work. Older leaders reply [`Reply::Malformed`].
+    /// The same without preferred leaders: it finishes interrupted work.
     Resume,
     /// The log is quiet: it gets a record without content.
     Idle,
@@ -160,13 +156,10 @@ impl Command {
                 begun.write(&mut out, 0);
             }
             Command::Fence { broker, epoch, evidence } => {
-                out.push(if evidence.is_some() { 6 } else { 2 });
+                out.push(6);
                 broker.write(&mut out, 0);
                 epoch.write(&mut out, 0);
-                match evidence {
-                    Some(evidence) => evidence.write(&mut out, 0),
-                    None => out.push(PORTS_REFUSED),
-                }
+                evidence.write(&mut out, 0);
             }
             Command::Trim { before } => {
                 out.push(3);
@@ -201,14 +194,10 @@ impl Command {
                 let BeginFields { leader, voters, cluster_id, first_users } = BeginFields::read(input, 0)?;
                 Command::Begin { leader, voters, cluster_id, first_users }
             }
-            kind @ (2 | 6) => {
+            6 => {
                 let broker = i32::read(input, 0)?;
                 let epoch = i64::read(input, 0)?;
-                let evidence = match kind {
-                    6 => Some(String::read(input, 0)?),
-                    _ if u8::read(input, 0)? == PORTS_REFUSED => None,
-                    _ => return Err(Malformed),
-                };
+                let evidence = String::read(input, 0)?;
                 Command::Fence { broker, epoch, evidence }
             }
             3 => Command::Trim { before: i64::read(input, 0)? },
@@ -262,12 +251,6 @@ mod tests {
     use crate::tables::balance::Assignment;
 
     #[test]
-    fn a_fence_without_evidence_has_the_bytes_that_all_versions_know() {
-        let bytes = Command::Fence { broker: 1, epoch: 30, evidence: None }.encode();
-        assert_eq!(bytes[..], [2, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 30, 0]);
-    }
-
-    #[test]
     fn commands_and_replies_survive_the_way() {
         let endpoint =
             Endpoint { name: "CONTROLLER".into(), host: "10.0.0.1".into(), port: 9093, security_protocol: 0 };
@@ -294,8 +277,7 @@ mod tests {
                 cluster_id: "cluster".into(),
                 first_users: vec![UserScramCredentialRecord::default()],
             },
-            Command::Fence { broker: 1, epoch: 30, evidence: None },
-            Command::Fence { broker: 1, epoch: 30, evidence: Some("refused".into()) },
+            Command::Fence { broker: 1, epoch: 30, evidence: "refused".into() },
             Command::Trim { before: 100 },
             Command::Tick,
             Command::Resume,

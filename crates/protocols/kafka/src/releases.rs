@@ -2,8 +2,6 @@
 //!
 //! `cargo xtask oracle kafka` compares these tables with the pinned jars. `CONTRIBUTING.md` has the steps for a new release.
 
-use state::Formats;
-
 use crate::tables::{ELIGIBLE_REPLICAS, METADATA_VERSION};
 
 /// Features that records can be written for: name, lowest and highest level.
@@ -47,16 +45,10 @@ pub(crate) const CORDONS_LEVEL: i16 = 30;
 /// The first `metadata.version` whose ACLs can name a range of addresses.
 pub(crate) const ADDRESS_RANGES_LEVEL: i16 = 32;
 
-/// The `metadata.version` that a new cluster begins with: that of the release, or the highest one that every member obeys.
-fn first_level(release: &str, formats: Formats) -> i16 {
-    let place = RELEASES.iter().position(|known| *known == release).expect("the configuration was checked");
-    let is_obeyed = |level: &i16| formats_of(METADATA_VERSION, *level) <= formats;
-    LEVELS[..=place].iter().copied().rfind(is_obeyed).unwrap_or(KAFKA_3_9)
-}
-
 /// The features that a new cluster begins with: the levels that all brokers know from this release on.
-pub(crate) fn first_features(release: &str, formats: Formats) -> Vec<(&'static str, i16)> {
-    let metadata = first_level(release, formats);
+pub(crate) fn first_features(release: &str) -> Vec<(&'static str, i16)> {
+    let place = RELEASES.iter().position(|known| *known == release).expect("the configuration was checked");
+    let metadata = LEVELS[place];
     let mut features = vec![(METADATA_VERSION, metadata)];
     for (name, level, since) in DEFAULT_LEVELS {
         if since <= metadata {
@@ -65,10 +57,4 @@ pub(crate) fn first_features(release: &str, formats: Formats) -> Vec<(&'static s
         }
     }
     features
-}
-
-/// The formats from which on every member obeys this level of a feature. An older member that leads would ignore cordons, and
-/// ACLs that deny a range of addresses.
-pub(crate) fn formats_of(feature: &str, level: i16) -> Formats {
-    if feature == METADATA_VERSION && level >= CORDONS_LEVEL { Formats::Seventh } else { Formats::First }
 }

@@ -96,10 +96,10 @@ pub(crate) struct Write {
     /// The variant must exist.
     #[prost(bool, tag = "4")]
     pub(crate) must_exist: bool,
-    /// An empty application or empty labels replace the old ones. An older leader keeps those.
+    /// An empty application or empty labels replace the old ones.
     #[prost(bool, tag = "5")]
     pub(crate) clears_details: bool,
-    /// The times of a copy stay, unless they are 0. An older leader sets its own.
+    /// The times of a copy stay, unless they are 0.
     #[prost(bool, tag = "6")]
     pub(crate) keeps_times: bool,
 }

@@ -37,9 +37,6 @@ frontend::labels! {
             advice: "Raise redis.connections.", "请调大 redis.connections。";
         WAITER_LIMIT = "waiter_limit": "members that let no further client wait for a list", "不再接受客户端等待列表的节点";
             advice: "Raise redis.max_waiters.", "请调大 redis.max_waiters。";
-        DATABASE_REFUSED = "database_refused": "connections that stay in database 0 after a refused SELECT", "SELECT 被拒绝后仍使用数据库 0 的连接";
-            advice: "Their locks move to another database when the upgrade is finished. Remove the database's number from these clients first.",
-                "升级完成后，它们的锁会改用另一个数据库。请先从这些客户端的配置中删除数据库编号。";
     }
     fields {
         channels: "Channels", "订阅的频道";

@@ -24,7 +24,7 @@ pub(crate) enum Kind {
     Selected(Selected),
 }
 
-/// A request that names a database other than 0. An older leader would skip a new field, but it refuses a new kind.
+/// A request that names a database other than 0.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Selected {
     /// The database in which the request starts.

@@ -27,11 +27,11 @@ pub(crate) const SCRIPTS: TableId = TableId(0xd2);
 pub(crate) const SCRIPT_ORDER: TableId = TableId(0xd3);
 /// The [`scan_key`] of each key, without a value. Clients take only a number as the cursor of `SCAN`, so keys need a numeric order.
 pub(crate) const SCAN_ORDER: TableId = TableId(0xd4);
-/// The elements of [`Spread`] values, from [`FIRST_ELEMENT`] on. With a new table, the port would serve nothing during an upgrade.
+/// The elements of [`Spread`] values, from [`FIRST_ELEMENT`] on.
 pub(crate) const ELEMENTS: TableId = SCAN_ORDER;
 /// Each [`scan_key`] is lower.
 pub(crate) const FIRST_ELEMENT: &[u8] = &[0x80];
-/// [`KEYS`] for the databases 1 to 15, each behind its [prefix](Database::prefix). It is a [late table](TableId::LATE).
+/// [`KEYS`] for the databases 1 to 15, each behind its [prefix](Database::prefix).
 pub(crate) const OTHER_KEYS: TableId = TableId(0xd5);
 /// The same for the keys in [`SCAN_ORDER`]. All databases share [`ELEMENTS`].
 pub(crate) const OTHER_SCAN_ORDER: TableId = TableId(0xd6);

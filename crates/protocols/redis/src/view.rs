@@ -7,7 +7,7 @@ use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 use state::State;
 
-use crate::browser::{CONNECTION_LIMIT, DATABASE_REFUSED, RedisBrowser, WAITER_LIMIT};
+use crate::browser::{CONNECTION_LIMIT, RedisBrowser, WAITER_LIMIT};
 use crate::serve::{NAME, Shared};
 use crate::tables::{Entry, PROTOCOL, SCRIPTS, key_count};
 
@@ -22,7 +22,6 @@ impl ProtocolView for Shared {
             .figure("scripts", view.len(SCRIPTS))
             .problem(CONNECTION_LIMIT.warning().with_count(is_full.into()).local())
             .problem(WAITER_LIMIT.warning().with_count(self.waiters.is_full().into()).local())
-            .problem(DATABASE_REFUSED.warning().with_count(Arc::strong_count(&self.misplaced) as u64 - 1).local())
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

@@ -217,7 +217,7 @@ pub(crate) struct BrokerDown {
     /// The other replicas of its sets.
     #[prost(message, repeated, tag = "3")]
     pub(crate) candidates: Vec<Candidate>,
-    /// The results of its probes, for people. Older members send none.
+    /// The results of its probes, for people.
     #[prost(string, tag = "4")]
     pub(crate) evidence: String,
     #[prost(message, repeated, tag = "5")]
@@ -242,7 +242,7 @@ pub(crate) struct Candidate {
     pub(crate) priority: i64,
 }
 
-/// A replica in sync that is no safe master now, by its heartbeats to the asking member. Older members send none.
+/// A replica in sync that is no safe master now, by its heartbeats to the asking member.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Objection {
     #[prost(string, tag = "1")]

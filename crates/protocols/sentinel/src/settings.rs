@@ -56,7 +56,6 @@ impl Settings {
             replicas_max: self.replicas,
             catch_up_timeout: self.catch_up_timeout,
             forget_after: self.forget_after,
-            has_old_members: false,
         }
     }
 

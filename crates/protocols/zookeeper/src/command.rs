@@ -17,7 +17,7 @@ const SWEEP: i32 = 4;
 const CONFIGURE: i32 = 5;
 const RECORD_LOGIN: i32 = 6;
 
-/// The opcode of a [`Command::Operate`] that restores nodes. No client can send it, and an older leader answers `Unimplemented`.
+/// The opcode of a [`Command::Operate`] that restores nodes. No client can send it.
 /// Its body is a list of paths, each with the least value of its counter of creations, a list of `setACL` requests, and a `multi` request.
 pub(crate) const RESTORE: i32 = i32::MIN;
 
@@ -33,7 +33,7 @@ pub(crate) struct SessionBinding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command<'a> {
     /// A new session. The password is drawn by the front end, so that nobody who knows the session's number, which
-    /// everybody may see, could guess it. The `client` comes last: an older member sends none, and an older leader skips it.
+    /// everybody may see, could guess it.
     Open { timeout_milliseconds: u32, password: Password, client: Option<SocketAddr> },
     /// A connection takes over a session that is there.
     Resume { session: LeaseId, timeout_milliseconds: u32, password: Password, client: Option<SocketAddr> },

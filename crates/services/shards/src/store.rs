@@ -1,7 +1,6 @@
 //! Groups as keys of etcd: reading them from a state, and their transactions as requests. It needs no running member and no
 //! runtime, so a simulation drives a [`Group`] with the same code as the driver.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow::{Break, Continue};
 
 use bytes::Bytes;
@@ -12,10 +11,9 @@ use etcd::wire::etcdserverpb::{self as wire, DeleteRangeRequest, PutRequest, Req
 use state::{Change, LeaseId, Row, State};
 
 use crate::group::{Compare, Group, KeyValue, Limits, Outcome, Transaction};
-use crate::json;
 use crate::keys::{self, Key, ROOT};
 use crate::spec::Spec;
-use crate::values::{Health, Report, Role, Shard, Status, Worker, decode};
+use crate::values::{Shard, Status, decode};
 
 /// The most replicas of a group that a member loads for a question. Each takes about 20 microseconds.
 pub const LOADED_REPLICAS: u64 = 200_000;
@@ -31,64 +29,8 @@ pub fn exists(state: &State, group: &str) -> bool {
 }
 
 /// The stored status of a group.
-pub(crate) fn stored_status(state: &State, group: &str) -> Option<Status> {
-    decode(get(state, group, Key::Status)?.value())
-}
-
-/// The status of a group. It is red if a leader of an older release overlooks a primary that cannot serve.
 pub fn status(state: &State, group: &str) -> Option<Status> {
-    let mut status = stored_status(state, group)?;
-    if !status.sees_failures && status.health != Health::Red {
-        let mut overlooked = overlooked_primaries(state, group);
-        let count = overlooked.len() as u64;
-        if let Some((shard, reason)) = overlooked.pop_first() {
-            status.health = Health::Red;
-            status.counts.unreported_primaries = status.counts.unreported_primaries.saturating_add(count);
-            status.failed = Some(format!(
-                "The primary of {shard} {reason}. The leader has an older release and ignores that: upgrade it."
-            ));
-        }
-    }
-    Some(status)
-}
-
-/// The shards whose primary has reported `failed` or has another data ID, each with the reason.
-fn overlooked_primaries(state: &State, group: &str) -> BTreeMap<String, String> {
-    let mut found = BTreeMap::new();
-    let reports = format!("{}reports/", keys::prefix(group));
-    scan(state, &reports, "\"failed\"", |key, row| {
-        let Key::Report { worker, shard } = key else { return None };
-        let report: Report = decode(row.value())?;
-        let reason = report.failed.filter(|reason| !reason.is_empty() && report.role == Role::Primary)?;
-        let stored: Shard = decode(get(state, group, Key::Shard(shard))?.value())?;
-        let is_present = stored.primary.as_deref() == Some(worker) && stored.epoch == report.epoch;
-        let reason = format!("has failed on {worker}: {}", json::shorten(&reason).trim_end_matches('.'));
-        is_present.then(|| found.insert(shard.to_owned(), reason)).map(drop)
-    });
-    let mut data_ids = BTreeMap::new();
-    scan(state, &Key::Shard("").path(group), "\"data_ids\"", |key, row| {
-        let Key::Shard(shard) = key else { return None };
-        let stored: Shard = decode(row.value())?;
-        let primary = stored.primary.filter(|_| !stored.in_sync.is_empty())?;
-        let present = data_ids.entry(primary.clone()).or_insert_with(|| {
-            Worker::parse(get(state, group, Key::Worker(&primary))?.value()).ok().map(|worker| worker.data_id)
-        });
-        let is_other = stored.data_ids.get(&primary)? != present.as_ref().filter(|id| !id.is_empty())?;
-        is_other.then(|| found.insert(shard.to_owned(), format!("has another data ID on {primary}"))).map(drop)
-    });
-    found
-}
-
-/// Visits the keys whose value contains `text`, among the first [`LOADED_REPLICAS`] with this prefix.
-fn scan(state: &State, prefix: &str, text: &str, mut visit: impl FnMut(Key<'_>, &Row) -> Option<()>) {
-    let mut left = LOADED_REPLICAS;
-    let _ = local::range(state, prefix.as_bytes(), b"", |key, row| {
-        if str::from_utf8(row.value()).is_ok_and(|value| value.contains(text)) {
-            Key::parse(key).and_then(|(_, key)| visit(key, row));
-        }
-        left -= 1;
-        if left == 0 { Break(()) } else { Continue(()) }
-    });
+    decode(get(state, group, Key::Status)?.value())
 }
 
 /// The spec in force.

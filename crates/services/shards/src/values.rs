@@ -301,7 +301,7 @@ pub struct Status {
     /// The last good values of absent workers and of those in `bad_values`. A new leader needs their zones, weights and labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub last_seen: BTreeMap<String, Worker>,
-    /// Whether the leader follows `failed` and `data_id`. A leader of an older release leaves it out.
+    /// Always true. Without it, members of commit f4b347c1 search the group for failed primaries themselves.
     #[serde(skip_serializing_if = "is_default")]
     pub sees_failures: bool,
     /// Figures for progress.

@@ -190,30 +190,4 @@ mod tests {
             assert_eq!(summary([group].into_iter(), &Stalls::default()).count(WITHOUT_PRIMARY.kind), critical);
         }
     }
-
-    #[test]
-    fn a_primary_that_has_failed_or_lost_its_data_is_critical_under_an_older_leader() {
-        let shard = r#"{"epoch":3,"primary":"w","replicas":["w"],"in_sync":["w"],"data_ids":{"w":"1"}}"#;
-        for (key, value, critical) in [
-            ("reports/w/s-0", r#"{"role":"primary","epoch":3,"failed":"no space"}"#, 1),
-            ("reports/w/s-0", r#"{"role":"primary","epoch":3,"failed":""}"#, 0),
-            ("reports/w/s-0", r#"{"role":"primary","epoch":2,"failed":"no space"}"#, 0),
-            ("reports/x/s-0", r#"{"role":"secondary","epoch":3,"failed":"no space"}"#, 0),
-            ("workers/w", r#"{"data_id":"2"}"#, 1),
-            ("workers/w", r#"{"data_id":"1"}"#, 0),
-        ] {
-            let mut state = State::new(etcd::FRONT_END.default_protocol().tables());
-            let mut transaction = state.begin(0);
-            let spec = r#"{"shards":{"s":1},"stateful":true}"#;
-            let status = r#"{"health":"green"}"#;
-            for (key, value) in [("accepted", spec), ("status", status), ("shards/s-0", shard), (key, value)] {
-                let key = crate::keys::prefix("a") + key;
-                transaction.put(etcd::KEYS, key.as_bytes(), value.as_bytes(), state::LeaseId::NONE);
-            }
-            transaction.finish();
-            let found = summary(statuses(&state), &Stalls::default());
-            assert_eq!(found.count(UNREPORTED_PRIMARIES.kind), critical, "{value}");
-            assert_eq!(store::status(&state, "a").unwrap().health == Health::Green, critical == 0, "{value}");
-        }
-    }
 }

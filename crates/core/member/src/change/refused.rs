@@ -15,7 +15,7 @@ pub enum Refused {
     Unknown(NodeId),
     /// A member with this id exists already.
     Exists(NodeId),
-    /// The ID belonged to an earlier member, and the ensemble has an older release that cannot reuse IDs.
+    /// The ID belonged to an earlier member, and a member cannot reuse IDs. Only leaders of commit f4b347c1 send this.
     IdUsed {
         /// The requested ID.
         id: NodeId,

@@ -21,8 +21,6 @@ pub(crate) struct ChangeContext {
     pub(crate) learners_max: usize,
     /// Wall-clock milliseconds since 1970.
     pub(crate) unix_milliseconds: u64,
-    /// Whether all members support numbers above [`ID_MAX`], which the reuse of an ID needs.
-    pub(crate) reuses_ids: bool,
 }
 
 /// Returns the membership after the change, and the number of the affected member.
@@ -81,7 +79,7 @@ impl Members {
             membership.voters.remove(&entry.address.id);
             membership.learners.insert(entry.address.id, Learner { promote: entry.promoting });
         }
-        let context = ChangeContext { learners_max, unix_milliseconds: 0, reuses_ids: true };
+        let context = ChangeContext { learners_max, unix_milliseconds: 0 };
         Ok(Members::of(&target(&membership, change, context)?.0).list)
     }
 }
@@ -116,9 +114,6 @@ fn add(
     let id = if wanted == 0 { next_free(roster.last_id, is_taken) } else { next_number(wanted, roster.last_id) };
     // With a new number, votes and acknowledgements of a removed member never count for the new member.
     assert!(id.0 > roster.last_id, "the number {} was given before", id.0);
-    if id.0 > ID_MAX && roster.last_id <= ID_MAX && !change_context.reuses_ids {
-        return Err(Refused::IdUsed { id: member.id, least: roster.last_id + 1 });
-    }
     let member = MemberAddress { id, ..member.clone() };
     // The voters, and the learners that will be promoted automatically.
     let to_vote = target.voters.len() + target.learners.values().filter(|learner| learner.promote).count();

@@ -34,7 +34,7 @@ fn rename(id: u64, name: &str) -> MembershipChange {
 /// Applies the change, and returns the refusal or the membership as `{voters} +learner`. A `!` marks automatic
 /// promotion, and `^` a priority.
 fn check(membership: &mut Membership, change: &MembershipChange) -> String {
-    match target(membership, change, ChangeContext { learners_max: 2, unix_milliseconds: 9, reuses_ids: true }) {
+    match target(membership, change, ChangeContext { learners_max: 2, unix_milliseconds: 9 }) {
         Ok((next, _)) => {
             *membership = next;
             membership.to_string()
@@ -159,7 +159,7 @@ fn changes_and_refusals_round_trip() {
 
 #[test]
 fn a_dry_run_agrees_with_the_change() {
-    let context = ChangeContext { learners_max: 2, unix_milliseconds: 0, reuses_ids: true };
+    let context = ChangeContext { learners_max: 2, unix_milliseconds: 0 };
     let mut membership = three();
     let removals = (1..=6).map(|id| MembershipChange::Remove { id: NodeId(id) });
     let promotions = [4, 4].map(|id| MembershipChange::Promote { id: NodeId(id) });

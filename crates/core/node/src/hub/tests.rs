@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use state::{Formats, History, LeaseId, State, TableId, TableSpec};
+use state::{History, LeaseId, State, TableId, TableSpec};
 
 use super::dispatcher::STEP_WORK;
 use super::{Delivery, Hub, Interest, Mailbox};
@@ -212,9 +212,7 @@ fn the_event_loop_dispatches_only_unwatched_changes_or_a_few_for_a_few_watches()
 const NEIGHBOUR: TableId = TableId(0x20);
 
 fn two_protocols() -> State {
-    let mut state = State::new(&[TABLE, NEIGHBOUR].map(|id| TableSpec { id, name: "test", history: History::Kept }));
-    state.write_as(Formats::Fourth);
-    state
+    State::new(&[TABLE, NEIGHBOUR].map(|id| TableSpec { id, name: "test", history: History::Kept }))
 }
 
 /// Puts rows whose keys are a prefix and a number, in one revision. Returns that revision.

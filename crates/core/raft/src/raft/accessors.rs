@@ -88,13 +88,6 @@ impl<P: Payload> Raft<P> {
         self.storage.log().held_from().index
     }
 
-    /// The last index that is known to be durable on all members. `None` unless this member leads.
-    #[must_use]
-    pub fn held_by_all(&self) -> Option<Index> {
-        let RoleState::Leader(leader) = &self.role_state else { return None };
-        leader.peers.values().map(Progress::matched).chain([self.storage.durable().to()]).min()
-    }
-
     /// The index up to which the current log is known to be durable on this member.
     #[must_use]
     pub fn durable_to(&self) -> Index {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::chain::ChainWriter;
 use super::parts::{Begin, End, TableHeader, put_begin, put_end, put_lease, put_row};
 use super::{BEGIN, END, HEADER_BYTES, LEASES, PAYLOAD_BYTES, ROWS};
-use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
 use crate::lease::{LEASE_BYTES, Lease, LeaseId};
 use crate::row::Row;
@@ -62,7 +61,7 @@ impl<E, F: FnMut(&[u8]) -> Result<(), E>> SnapshotBuilder<F> {
             bytes: 0,
         };
         let begin = Begin { revision, compacted: revision, time_milliseconds, tables: headers, own_points: Vec::new() };
-        put_begin(&mut builder.block, Formats::default(), &begin);
+        put_begin(&mut builder.block, &begin);
         builder.close(BEGIN)?;
         Ok(builder)
     }

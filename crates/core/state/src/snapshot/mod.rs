@@ -58,7 +58,7 @@ pub const HEADER_BYTES: usize = 9;
 
 /// The longest block that is written or read. A block has little more than 64 KiB at most, unless one row or change is
 /// longer. A change holds two rows: the one before it and the one after it.
-pub const MAX_BLOCK_BYTES: usize = 2 * crate::MAX_LARGE_ROW_BYTES + (2 << 20);
+pub const MAX_BLOCK_BYTES: usize = 2 * crate::MAX_ROW_BYTES + (2 << 20);
 
 /// The size at which a block is closed.
 const PAYLOAD_BYTES: usize = 64 << 10;

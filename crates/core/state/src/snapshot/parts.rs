@@ -2,7 +2,6 @@
 
 use super::{BlockError, FORMAT_VERSION, MAGIC, OWN_POINTS_VERSION};
 use crate::codec::{Input, put_counted, put_integer};
-use crate::formats::Formats;
 use crate::lease::{Lease, LeaseId};
 use crate::state::FIRST_REVISION;
 use crate::table::{History, TableId, TableSpec};
@@ -123,10 +122,9 @@ pub(super) fn read_leases(
     Ok(())
 }
 
-pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
+pub(super) fn put_begin(block: &mut Vec<u8>, begin: &Begin) {
     block.extend_from_slice(&MAGIC);
-    let version = formats.snapshot_version().max(if begin.own_points.is_empty() { 1 } else { OWN_POINTS_VERSION });
-    block.extend_from_slice(&version.to_le_bytes());
+    block.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
     put_integer(block, begin.revision);
     put_integer(block, begin.compacted);
     put_integer(block, begin.time_milliseconds);
@@ -135,12 +133,10 @@ pub(super) fn put_begin(block: &mut Vec<u8>, formats: Formats, begin: &Begin) {
         block.extend_from_slice(&[table.id.0, table.history]);
         put_integer(block, table.rows);
     }
-    if version >= OWN_POINTS_VERSION {
-        put_integer(block, begin.own_points.len() as u64);
-        for (table, point) in &begin.own_points {
-            block.push(table.0);
-            put_integer(block, *point);
-        }
+    put_integer(block, begin.own_points.len() as u64);
+    for (table, point) in &begin.own_points {
+        block.push(table.0);
+        put_integer(block, *point);
     }
 }
 

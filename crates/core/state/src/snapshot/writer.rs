@@ -89,7 +89,7 @@ impl Blocks {
     }
 
     fn begin(&mut self, block: &mut Vec<u8>) -> u8 {
-        // Empty optional tables are left out, so that older releases, which lack them, can read the snapshot.
+        // Empty optional tables are left out, so that a release that lacks them can read the snapshot.
         let tables = self.state.specs().iter().zip(self.state.tables().iter());
         let named = tables.filter(|(spec, table)| !spec.id.is_optional() || !table.rows.is_empty());
         let header = |(spec, table): (&TableSpec, &Table)| TableHeader::new(spec, table.rows.len() as u64);
@@ -98,7 +98,7 @@ impl Blocks {
         let time_milliseconds = self.state.time_milliseconds();
         let own_points = self.state.own_points().collect();
         let begin = Begin { revision, compacted, time_milliseconds, tables: named.map(header).collect(), own_points };
-        put_begin(block, self.state.formats(), &begin);
+        put_begin(block, &begin);
         self.next = Position::Rows { position: 0, after: None };
         BEGIN
     }

@@ -25,7 +25,6 @@ use std::sync::Arc;
 
 pub(crate) use self::restore::TableLoader;
 use crate::feed::Feed;
-use crate::formats::Formats;
 use crate::hash::{KeyHash, RunningHash};
 use crate::history::{HistoryError, RangeAt, TableHistory};
 use crate::lease::{Lease, LeaseId, LeaseIter, LeaseRows, Leases};
@@ -54,9 +53,6 @@ pub struct State {
     compacted: u64,
     time_milliseconds: u64,
     hash: RunningHash,
-    formats: Formats,
-    /// Whether all members have each of [`TableId::LATE`].
-    is_enabled: [bool; TableId::LATE.len()],
 }
 
 impl State {
@@ -78,35 +74,7 @@ impl State {
             compacted: 0,
             time_milliseconds: 0,
             hash: RunningHash::default(),
-            formats: Formats::default(),
-            is_enabled: Default::default(),
         }
-    }
-
-    /// From now on, deltas and snapshots of this state are written in these formats.
-    pub fn write_as(&mut self, formats: Formats) {
-        self.formats = formats;
-    }
-
-    /// Enables writes to those [late tables](TableId::LATE) that all members support. A late table was added to its
-    /// protocol in a later release.
-    pub fn enable_tables(&mut self, is_enabled: impl Fn(TableId) -> bool) {
-        self.is_enabled = TableId::LATE.map(is_enabled);
-    }
-
-    /// False for a [late table](TableId::LATE) that is not enabled.
-    pub fn may_write(&self, table: TableId) -> bool {
-        TableId::LATE.into_iter().zip(self.is_enabled).all(|(late, is_enabled)| is_enabled || late != table)
-    }
-
-    /// The formats in which deltas and snapshots of this state are written.
-    pub fn formats(&self) -> Formats {
-        self.formats
-    }
-
-    /// The most bytes that a key and its value may have together in a transaction on this state, by its formats.
-    pub fn max_row_bytes(&self) -> usize {
-        if self.formats >= Formats::Third { crate::MAX_LARGE_ROW_BYTES } else { crate::MAX_ROW_BYTES }
     }
 
     /// The declared tables and the decision tables, in order of their numbers.

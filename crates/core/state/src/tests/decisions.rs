@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::DecisionQueue::{self, Notable, Routine};
-use crate::{Branch, Formats, History, LeaseId, State, TableId, TableSpec};
+use crate::{Branch, History, LeaseId, State, TableId, TableSpec};
 
 const OWN: TableId = TableId(0x10);
 const OTHER: TableId = TableId(0x20);
@@ -11,12 +11,6 @@ const SPECS: [TableSpec; 2] = [
     TableSpec { id: OWN, name: "own", history: History::Kept },
     TableSpec { id: OTHER, name: "other", history: History::Kept },
 ];
-
-fn recording() -> State {
-    let mut state = State::new(&SPECS);
-    state.write_as(Formats::Fifth);
-    state
-}
 
 fn append(state: &mut State, table: TableId, queue: DecisionQueue, record: u8, limit: usize) -> Option<Bytes> {
     let mut transaction = state.begin(7);
@@ -31,7 +25,7 @@ fn records(state: &State, table: TableId) -> Vec<u8> {
 
 #[test]
 fn a_record_is_replicated_without_a_revision_an_event_or_bytes_of_the_quota() {
-    let mut leader = recording();
+    let mut leader = State::new(&SPECS);
     let mut follower = State::new(&SPECS);
     follower.apply(&append(&mut leader, OWN, Notable, 1, 10).unwrap()).unwrap();
     let restored = State::restore(follower.specs(), follower.snapshot()).unwrap();
@@ -45,7 +39,7 @@ fn a_record_is_replicated_without_a_revision_an_event_or_bytes_of_the_quota() {
 
 #[test]
 fn a_flood_evicts_only_its_own_queue() {
-    let mut state = recording();
+    let mut state = State::new(&SPECS);
     append(&mut state, OTHER, Routine, 200, 3);
     append(&mut state, OWN, Notable, 201, 3);
     for record in 0..100 {
@@ -57,7 +51,7 @@ fn a_flood_evicts_only_its_own_queue() {
 
 #[test]
 fn a_queue_shrinks_to_a_lowered_limit_in_bounded_steps() {
-    let mut state = recording();
+    let mut state = State::new(&SPECS);
     for record in 0..10 {
         append(&mut state, OWN, Notable, record, 10);
     }
@@ -69,16 +63,8 @@ fn a_queue_shrinks_to_a_lowered_limit_in_bounded_steps() {
 }
 
 #[test]
-fn older_formats_hold_no_record() {
-    let mut state = State::new(&SPECS);
-    state.write_as(Formats::Fourth);
-    assert_eq!(append(&mut state, OWN, Notable, 1, 10), None);
-    assert_eq!(state.decision_bytes(), 0);
-}
-
-#[test]
 fn a_branch_merges_although_another_protocol_recorded_meanwhile() {
-    let mut state = recording();
+    let mut state = State::new(&SPECS);
     let mut copy = state.clone();
     let mut transaction = copy.begin(7);
     transaction.put(OWN, b"key", b"", LeaseId::NONE);
@@ -93,7 +79,7 @@ fn a_branch_merges_although_another_protocol_recorded_meanwhile() {
 
 #[test]
 fn an_unused_lease_id_is_positive_and_skips_the_leases_of_all_owners() {
-    let mut state = recording();
+    let mut state = State::new(&SPECS);
     let mut transaction = state.begin(7);
     for (lease, owner) in [(i64::MAX, 1), (1, 2), (5, 1)] {
         transaction.grant(LeaseId(lease), 1000, owner);

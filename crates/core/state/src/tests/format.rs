@@ -6,7 +6,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use crate::snapshot::Corrupt;
-use crate::{Formats, History, LeaseId, RowNumbers, State, TableId, TableSpec};
+use crate::{History, LeaseId, RowNumbers, State, TableId, TableSpec};
 
 use super::script::{EVENTS, KEPT, SPECS};
 
@@ -42,18 +42,18 @@ fn the_encoding_of_deltas_is_stable() {
         encoded,
         [
             concat!(
-                "02010300000001e807",
+                "06010300000001e807",
                 "04feffffffffffffff02b0ea01",
                 "01100161056669727374",
                 "0220feffffffffffffff022f6100",
             ),
             concat!(
-                "02010300000002d00f",
+                "06010300000002d00f",
                 "0210feffffffffffffff0161067365636f6e64",
                 "0320022f61",
                 "05feffffffffffffffac02",
             ),
-            concat!("02000100000003b817", "0702"),
+            concat!("06000100000003b817", "0702"),
         ]
     );
 }
@@ -73,22 +73,22 @@ fn the_encoding_of_bulk_deletions_is_stable() {
     assert_eq!(transaction.delete_range(KEPT, Bound::Excluded(b"\0\0"), Bound::Excluded(&300_u16.to_be_bytes())), 299);
     transaction.revoke(LeaseId(7));
     let delta = transaction.finish().expect("the transaction wrote");
-    assert_eq!(hex(&delta), concat!("02010200000002d00f", "0810020001ab02", "060700000000000000"));
+    assert_eq!(hex(&delta), concat!("06010200000002d00f", "0810020001ab02", "060700000000000000"));
     assert_eq!((state.len(KEPT), state.lease_count()), (1, 0));
     follower.apply(&delta).expect("the delta applies");
     assert_eq!(follower.hash(), state.hash());
 }
 
-/// Version 1 deleted each row by an edit of its own, those of a lease as well.
 #[test]
-fn deltas_of_version_1_are_readable() {
+fn deltas_of_all_earlier_versions_are_readable() {
     let (state, deltas) = sample();
-    let mut reader = State::new(&SPECS);
-    for delta in deltas {
-        let first = [&[1], &delta[1..]].concat();
-        reader.apply(&first).expect("the version is supported");
+    for version in 1..6 {
+        let mut reader = State::new(&SPECS);
+        for delta in &deltas {
+            reader.apply(&[&[version], &delta[1..]].concat()).expect("the version is supported");
+        }
+        assert_eq!(reader.hash(), state.hash());
     }
-    assert_eq!(reader.hash(), state.hash());
 }
 
 #[test]
@@ -105,40 +105,39 @@ fn the_encoding_of_snapshots_is_stable() {
     assert_eq!(
         blocks,
         [
-            "010000000015000000636f6e636c61766501000302b8170210000120010085783a2c39e4a537",
-            "02010000001800000010000161131181020101feffffffffffffff7365636f6e6414657ab2a9961551",
-            "03020000000e000000feffffffffffffff02b0ea01ac02db7adabae81fba09",
+            "010000000016000000636f6e636c61766504000302b8170210000120010000e7e506d0e5567717",
+            "02010000001800000010000161131181020101feffffffffffffff7365636f6e64dd3736208a8b56f0",
+            "03020000000e000000feffffffffffffff02b0ea01ac02a7d903591a6a37e5",
             concat!(
                 "040300000035000000",
                 "0002e807020101100161080100026669727374010120022f610b018002feffffffffffffff",
                 "0003d00f02010a100161010020022f61",
-                "8c5f1739b167ad07",
+                "9422afb9ed6e6f3e",
             ),
-            "05040000001200000064bc3ee0b6b6f2ae9092432f63658fda0104a6d6d6905d1df24b",
+            "05040000001200000064bc3ee0b6b6f2ae9092432f63658fda0104c8c48b4cb85ad306",
         ]
     );
 }
 
 #[test]
-fn the_second_formats_have_other_versions_and_the_same_layout() {
-    let (mut state, _) = sample();
-    let mut follower = state.clone();
-    let first: Vec<Bytes> = state.snapshot().collect();
-    state.write_as(Formats::Second);
-    let second: Vec<Bytes> = state.snapshot().collect();
-    assert_eq!((second[0][17], first[0][17]), (2, 1), "the version follows the header and the magic");
-    assert_eq!(first[0][19..30], second[0][19..30]);
-    assert_eq!(State::restore(&SPECS, &second).expect("the version is supported").hash(), state.hash());
-
-    let mut transaction = state.begin(4_000);
-    transaction.mark();
-    let delta = transaction.finish().expect("it is marked");
-    assert_eq!(hex(&delta), "03000000000003a01f");
-    follower.apply(&delta).expect("it changes nothing");
-    assert_eq!(follower.hash(), state.hash());
+fn a_snapshot_of_version_1_is_readable() {
+    let blocks = [
+        "010000000015000000636f6e636c61766501000302b8170210000120010085783a2c39e4a537",
+        "02010000001800000010000161131181020101feffffffffffffff7365636f6e6414657ab2a9961551",
+        "03020000000e000000feffffffffffffff02b0ea01ac02db7adabae81fba09",
+        concat!(
+            "040300000035000000",
+            "0002e807020101100161080100026669727374010120022f610b018002feffffffffffffff",
+            "0003d00f02010a100161010020022f61",
+            "8c5f1739b167ad07",
+        ),
+        "05040000001200000064bc3ee0b6b6f2ae9092432f63658fda0104a6d6d6905d1df24b",
+    ];
+    let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();
+    let blocks = blocks.map(|block| block.as_bytes().chunks(2).map(byte).collect::<Bytes>());
+    assert_eq!(State::restore(&SPECS, &blocks).expect("the version is supported").hash(), sample().0.hash());
 }
 
-/// Older members refuse such a delta by its version.
 #[test]
 fn the_encoding_of_imported_rows_is_stable() {
     let mut state = State::new(&SPECS);
@@ -153,7 +152,7 @@ fn the_encoding_of_imported_rows_is_stable() {
     transaction.withdraw(EVENTS, b"/a");
     let delta = transaction.finish().expect("the transaction wrote");
     let expected = concat!(
-        "04010400000001e807",
+        "06010400000001e807",
         "0cac02",
         "0a10feffffffffffffff02a202030161056669727374",
         "0a20000000000000000002a20203022f6100",

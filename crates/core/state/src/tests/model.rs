@@ -213,17 +213,16 @@ impl Model {
                 assert_eq!(state.changes_of(table, from).map(events), expected(&[table], point), "{table} from {from}");
             }
         }
-        let together = if state.has_separate_histories() { 1 } else { 2 };
-        assert_eq!(state.histories().count(), 2 / together);
-        for (index, (tables, points)) in TABLES.chunks(together).zip(self.compacted.chunks(together)).enumerate() {
-            self.assert_retained(state, index, tables, points[0]);
+        assert_eq!(state.histories().count(), 2);
+        for (index, (table, point)) in TABLES.into_iter().zip(self.compacted).enumerate() {
+            self.assert_retained(state, index, table, point);
         }
     }
 
-    /// Asserts that the state's history at `index` holds the changes of `tables` above `point`.
-    fn assert_retained(&self, state: &State, index: usize, tables: &[TableId], point: u64) {
+    /// Asserts that the state's history at `index` holds the changes of `table` above `point`.
+    fn assert_retained(&self, state: &State, index: usize, table: TableId, point: u64) {
         let history = state.histories().nth(index).expect("the history exists");
-        let above = self.events.iter().filter(|event| event.revision > point && tables.contains(&event.table));
+        let above = self.events.iter().filter(|event| event.revision > point && event.table == table);
         let changed: BTreeSet<(u64, TableId)> = above.map(|event| (event.revision, event.table)).collect();
         assert_eq!((history.revisions(), history.bytes() == 0), (changed.len(), changed.is_empty()));
         let is_within = |revision: u64, bytes: u64, revisions: usize| {

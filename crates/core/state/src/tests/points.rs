@@ -4,12 +4,11 @@ use bytes::Bytes;
 
 use super::script::{EVENTS, KEPT, SPECS};
 use crate::snapshot::Corrupt;
-use crate::{Formats, HistoryError, LeaseId, Malformed, State, TableId};
+use crate::{HistoryError, LeaseId, Malformed, State, TableId};
 
 /// Both protocols changed at the revisions 2 to 4.
-fn written(formats: Formats) -> State {
+fn written() -> State {
     let mut state = State::new(&SPECS);
-    state.write_as(formats);
     for value in [b"2", b"3", b"4"] {
         let mut transaction = state.begin(1_000);
         transaction.put(KEPT, b"key", value, LeaseId::NONE);
@@ -27,16 +26,15 @@ fn compact(state: &mut State, table: TableId, revision: u64) -> Bytes {
 
 #[test]
 fn a_compaction_leaves_the_history_of_other_protocols() {
-    let mut state = written(Formats::Fourth);
-    let mut follower = written(Formats::First);
+    let mut state = written();
+    let mut follower = written();
     let bytes = state.history_bytes_of(KEPT);
     let delta = compact(&mut state, EVENTS, 4);
-    assert_eq!(delta[..], [5, 0, 1, 0, 0, 0, 4, 1, 13, 0x20, 4]);
+    assert_eq!(delta[..], [6, 0, 1, 0, 0, 0, 4, 1, 13, 0x20, 4]);
     assert_ne!(follower.hash(), state.hash(), "the hash covers each point");
     follower.apply(&delta).expect("the delta applies");
     follower.reclaim(usize::MAX);
     let blocks: Vec<Bytes> = follower.snapshot().collect();
-    assert_eq!(blocks[0][17], 3, "older releases refuse the snapshot by its version");
     let restored = State::restore(&SPECS, &blocks).expect("the snapshot is complete");
     for other in [&follower, &restored] {
         assert_eq!(other.hash(), state.hash());
@@ -55,22 +53,8 @@ fn a_compaction_leaves_the_history_of_other_protocols() {
 }
 
 #[test]
-fn before_the_upgrade_is_finished_a_compaction_is_written_as_older_releases_write_it() {
-    let mut state = written(Formats::Third);
-    let mut older = written(Formats::Third);
-    let mut transaction = older.begin(1);
-    transaction.compact(3).expect("the revision is within the history");
-    assert_eq!(Some(compact(&mut state, EVENTS, 3)), transaction.finish());
-    assert_eq!((state.compacted_of(KEPT), state.hash()), (3, older.hash()));
-    state.write_as(Formats::Fourth);
-    assert_eq!(state.hash(), older.hash());
-    assert!(state.snapshot().eq(older.snapshot()), "the points do not differ yet");
-}
-
-#[test]
 fn a_time_leads_to_its_revision_while_the_history_shows_it() {
     let mut state = State::new(&SPECS);
-    state.write_as(Formats::Fourth);
     for (time, table) in [(200, KEPT), (300, EVENTS), (400, KEPT), (400, KEPT), (600, KEPT)] {
         let mut transaction = state.begin(time);
         transaction.put(table, b"key", b"", LeaseId::NONE);
@@ -88,17 +72,15 @@ fn a_time_leads_to_its_revision_while_the_history_shows_it() {
 
 #[test]
 fn a_new_history_has_one_point_again() {
-    let mut state = written(Formats::Fourth);
+    let mut state = written();
     compact(&mut state, EVENTS, 4);
-    state.write_as(Formats::First);
     state.begin_new_history(10);
     assert_eq!((state.compacted_of(KEPT), state.compacted_of(EVENTS)), (14, 14));
-    assert!(!state.has_separate_histories());
 }
 
 #[test]
 fn a_large_revision_of_two_protocols_survives_a_snapshot() {
-    let mut state = written(Formats::Fourth);
+    let mut state = written();
     let mut transaction = state.begin(2_000);
     for number in 0..5_000_u16 {
         let table = if number % 8 == 0 { KEPT } else { EVENTS };

@@ -6,15 +6,12 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::{Formats, History, LeaseId, State, TableId, TableSpec, Transaction};
+use crate::{History, LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::model::{Model, TABLES};
 
 pub(super) const KEPT: TableId = TableId(0x10);
 pub(super) const EVENTS: TableId = TableId(0x20);
-
-/// From this revision on, the state uses the formats in which each protocol has its own compaction point.
-const UPGRADED_AT: u64 = 5;
 
 pub(super) const SPECS: [TableSpec; 2] = [
     TableSpec { id: EVENTS, name: "events", history: History::EventsOnly },
@@ -88,10 +85,6 @@ pub(super) fn bounds() -> impl Strategy<Value = Vec<Bounds>> {
 
 /// Runs one transaction on the state and on the model, and returns its delta.
 pub(super) fn run(state: &mut State, model: &mut Model, operations: &[Operation], time: u64) -> Option<Bytes> {
-    // The upgrade is finished in the middle of most runs.
-    if state.revision() >= UPGRADED_AT {
-        state.write_as(Formats::Fourth);
-    }
     let events_before = model.clone();
     let mut transaction = state.begin(time);
     let mut claimed = false;
@@ -191,10 +184,9 @@ fn run_one(transaction: &mut Transaction<'_>, model: &mut Model, operation: &Ope
     }
 }
 
-fn compact(transaction: &mut Transaction<'_>, model: &mut Model, table: Option<TableId>, back: u64) {
+fn compact(transaction: &mut Transaction<'_>, model: &mut Model, alone: Option<TableId>, back: u64) {
     let target = model.revision.saturating_sub(back);
-    let alone = table.filter(|_| transaction.state().formats() == Formats::Fourth);
-    let mut compact = |revision| match table {
+    let mut compact = |revision| match alone {
         Some(table) => transaction.compact_tables(table, revision),
         None => transaction.compact(revision),
     };

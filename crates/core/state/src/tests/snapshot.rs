@@ -33,7 +33,6 @@ proptest! {
         let blocks: Vec<Bytes> = state.snapshot().collect();
         prop_assert_eq!(checked(&blocks), Ok(()));
         let mut restored = State::restore(&SPECS, &blocks).expect("undamaged");
-        restored.write_as(state.formats());
         model.assert_shown_by(&restored, &bounds);
         assert_same(&state, &restored);
         prop_assert_eq!(restored.snapshot().collect::<Vec<_>>(), blocks);

@@ -6,7 +6,7 @@
 //! before the import.
 
 use super::Transaction;
-use crate::delta::{LAST_ADVANCE, MAX_LARGE_ROW_BYTES};
+use crate::delta::{LAST_ADVANCE, MAX_ROW_BYTES};
 use crate::import::{ImportError, RowNumbers};
 use crate::row::Row;
 use crate::state::{FIRST_REVISION, State};
@@ -29,10 +29,6 @@ impl Transaction<'_> {
         numbers: RowNumbers,
     ) -> Result<bool, ImportError> {
         let numbers = self.state.validate_import(table, key, value, numbers, self.state.revision())?;
-        let bytes = key.len() + value.len();
-        if bytes > self.state.max_row_bytes() {
-            return Err(ImportError::NeedsUpgrade(bytes));
-        }
         let is_there = |row: &Row| RowNumbers::of(row) == numbers && row.value() == value;
         if self.state.get(table, key).is_some_and(is_there) {
             return Ok(false);
@@ -109,7 +105,7 @@ impl State {
             return Err(ImportError::Revision { newest: modified, revision });
         }
         let bytes = key.len().saturating_add(value.len());
-        if bytes > MAX_LARGE_ROW_BYTES {
+        if bytes > MAX_ROW_BYTES {
             return Err(ImportError::TooLarge(bytes));
         }
         Ok(RowNumbers { created, modified, version, lease })

@@ -169,6 +169,7 @@ pub(crate) fn kind(kind: DiaryKind) -> Text {
         DiaryKind::Readiness => "就绪状态",
         DiaryKind::Patience => "延长选举超时",
         DiaryKind::Protocol => "协议事件",
+        DiaryKind::Upgrade => "升级",
         DiaryKind::Other => "其他",
     };
     Text::new(kind.name(), chinese)

@@ -90,7 +90,7 @@ impl Witnesses {
         {
             let Some(voter) = status.member(id).filter(|member| member.voter) else { continue };
             let statement = match answer {
-                PeerAnswer::NotServed | PeerAnswer::TooOld => Statement::CannotObserve,
+                PeerAnswer::NotServed => Statement::CannotObserve,
                 answer => decode(&answer).map_or(Statement::Silent, |(outcome, _)| Statement::Saw(outcome)),
             };
             tally.count(voter.name.clone(), statement);

@@ -160,7 +160,6 @@ async fn an_import_without_a_comparison_opens_far_ahead() {
 async fn an_import_leaves_the_history_of_other_protocols() {
     const OTHER: TableSpec = TableSpec { id: TableId(0x20), name: "other", history: History::Kept };
     let mut state = State::new(&[Shelf.tables(), &TABLES[..], &[OTHER]].concat());
-    state.write_as(state::Formats::Fourth);
     for value in [b"old", b"new"] {
         let mut transaction = state.begin(1000);
         transaction.put(OTHER.id, b"key", value, LeaseId::NONE);

@@ -96,8 +96,7 @@ impl ImportWriter {
         let addresses = addresses.join(",").to_lowercase();
         let task = Task::Claim { addresses: addresses.as_bytes() };
         match self.ask(&Request { protocol: self.protocol, task }.encode()).await? {
-            // An older leader cannot read the request, and compares no addresses.
-            Reply::Refused(why) if why != UNREADABLE => Err(why),
+            Reply::Refused(why) => Err(why),
             _ => Ok(()),
         }
     }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use node::{Context, NodeId, Protocol as _};
 use prost::Message as _;
-use state::{Delta, Edit, Formats, LeaseId, State, Transaction};
+use state::{Delta, Edit, LeaseId, State, Transaction};
 
 use crate::command::Command;
 use crate::prepare::Registry;
@@ -39,8 +39,7 @@ struct Ensemble {
 
 impl Ensemble {
     fn new() -> Ensemble {
-        let mut state = State::new(&SPECS);
-        state.write_as(Formats::Fifth);
+        let state = State::new(&SPECS);
         Ensemble {
             follower: state.clone(),
             state,

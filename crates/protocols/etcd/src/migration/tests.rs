@@ -205,7 +205,7 @@ fn databases_of_others_and_impossible_records_are_refused() {
     // A copy of a file that changes may have old pages beside new ones.
     let torn = vec![version(2, false, &key_value("a", 2, 2, 1, 0)), version(4, false, &key_value("b", 4, 4, 1, 0))];
     check(torn, vec![index(1)], "the changes between revision 2 and 4 are missing: etcd ran while the file was copied");
-    let large = KeyValue { value: vec![0; state::MAX_LARGE_ROW_BYTES].into(), ..key_value("a", 2, 2, 1, 0) };
+    let large = KeyValue { value: vec![0; state::MAX_ROW_BYTES].into(), ..key_value("a", 2, 2, 1, 0) };
     check(vec![version(2, false, &large)], vec![index(1)], "key a: key and value have 66060289 bytes, the limit is");
 }
 

@@ -16,7 +16,7 @@ pub(crate) mod validation;
 
 use bytes::Bytes;
 use node::{Context, LeaseRenewal, Protocol, ProtocolId};
-use state::{LeaseId, State, TableSpec, Transaction};
+use state::{LeaseId, TableSpec, Transaction};
 
 pub(crate) use cost::Cost;
 pub(crate) use transaction::{is_read_only, is_serializable, newest_revision, outline, read, working_bytes};
@@ -27,8 +27,8 @@ use crate::auth::authorize;
 use crate::command::{Request, allowed_reply_bytes, encode_refusal, encode_reply};
 use crate::error::Refusal;
 use crate::settings::EtcdOptions;
-use crate::tables::{KEYS, PROTOCOL, TABLES, signed};
-use crate::wire::etcdserverpb::{PutRequest, ResponseHeader};
+use crate::tables::{PROTOCOL, TABLES, signed};
+use crate::wire::etcdserverpb::ResponseHeader;
 
 /// Bytes of keys and values in the reply to a write. The leader sends it to the client's member in one message, of 64 MiB at most.
 const REPLY_BYTES_MAX: usize = 62 << 20;
@@ -98,8 +98,7 @@ impl Etcd {
         let allowed = self
             .check(&request)
             .and_then(|()| alarms::admit(transaction.state(), &request))
-            .and_then(|()| authorize::request(transaction.state(), &caller, &request))
-            .and_then(|()| rows_fit(transaction.state(), &request));
+            .and_then(|()| authorize::request(transaction.state(), &caller, &request));
         match allowed {
             Ok(()) => limits.decide(Requester { context, caller: &caller, encoded }, transaction, &request),
             Err(refusal) => encode_refusal(refusal),
@@ -156,21 +155,6 @@ impl Etcd {
             Request::Alarm(request) => encode_reply(&Ok(alarms::set(requester, transaction, request))),
         }
     }
-}
-
-/// No member may get a row that its version cannot take.
-fn rows_fit(state: &State, request: &Request) -> Result<(), Refusal> {
-    // `ignore_value` writes the stored value again. A restored backup can hold a larger one than the cluster may write yet.
-    let row_bytes = |put: &PutRequest| {
-        let kept = put.ignore_value.then(|| state.get(KEYS, &put.key)).flatten();
-        put.key.len() + kept.map_or(put.value.len(), |row| row.value().len())
-    };
-    let largest = match request {
-        Request::Put(request) => row_bytes(request),
-        Request::Txn(request) => validation::largest_row(request, &row_bytes),
-        _ => 0,
-    };
-    if largest > state.max_row_bytes() { Err(Refusal::RowNeedsUpgrade) } else { Ok(()) }
 }
 
 /// A header that says only the revision. The member that answers the client adds who it is.

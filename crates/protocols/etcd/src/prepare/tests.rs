@@ -41,8 +41,7 @@ impl Ensemble {
 
     fn with(options: &EtcdOptions) -> Ensemble {
         let protocol = Etcd::new(options);
-        let mut state = State::new(protocol.tables());
-        state.write_as(state::Formats::Fifth);
+        let state = State::new(protocol.tables());
         Ensemble { protocol, leader: state.clone(), follower: state, random: 7, caller: Caller::anonymous() }
     }
 

@@ -93,7 +93,7 @@ impl<'a> Update<'a> {
             && limits.max_read_keys >= GUARDED_COST
             && state.is_empty(ALARMS)
             && self.is_permitted(state)
-            && self.key.len() + self.value.len() <= state.max_row_bytes()
+            && self.key.len() + self.value.len() <= state::MAX_ROW_BYTES
             && (self.lease == 0 || lease(state, self.lease).is_some())
             && self.guard.is_none_or(|guard| guard == state.get(KEYS, self.key).map_or(0, Row::modified))
     }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use state::MAX_LARGE_ROW_BYTES;
+use state::MAX_ROW_BYTES;
 
 use crate::error::Refusal;
 use crate::wire::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -36,17 +36,7 @@ pub(crate) fn put(request: &PutRequest) -> Result<(), Refusal> {
     if request.ignore_lease && request.lease != 0 {
         return Err(Refusal::LeaseProvided);
     }
-    if request.key.len() + request.value.len() > MAX_LARGE_ROW_BYTES { Err(Refusal::RequestTooLarge) } else { Ok(()) }
-}
-
-/// The largest row that a transaction may put, by the size that `row_bytes` gives for each put.
-pub(crate) fn largest_row(request: &TxnRequest, row_bytes: &impl Fn(&PutRequest) -> usize) -> usize {
-    let rows = request.success.iter().chain(&request.failure).map(|operation| match &operation.request {
-        Some(Request::RequestPut(request)) => row_bytes(request),
-        Some(Request::RequestTxn(request)) => largest_row(request, row_bytes),
-        _ => 0,
-    });
-    rows.max().unwrap_or(0)
+    if request.key.len() + request.value.len() > MAX_ROW_BYTES { Err(Refusal::RequestTooLarge) } else { Ok(()) }
 }
 
 /// A deletion needs a key.

@@ -84,7 +84,7 @@ fn connected_peers(handle: &Handle) -> BTreeSet<NodeId> {
     status.members.iter().filter(|member| member.connected && member.id != status.id).map(|member| member.id).collect()
 }
 
-/// Takes in the uses of the last `age_seconds`, page by page. Returns the members that have no further ones, such as older releases.
+/// Takes in the uses of the last `age_seconds`, page by page. Returns the members that have no further ones.
 async fn learn(handle: &Handle, uses: &LastUses, age_seconds: u64, timeout: Duration) -> BTreeSet<NodeId> {
     let mut finished = BTreeSet::new();
     let mut after: Digest = 0;
@@ -101,7 +101,7 @@ async fn learn(handle: &Handle, uses: &LastUses, age_seconds: u64, timeout: Dura
             }
             let last = match answer {
                 PeerAnswer::Answered(page) => uses.merge(&page).filter(|last| *last > after),
-                PeerAnswer::NotServed | PeerAnswer::TooOld => None,
+                PeerAnswer::NotServed => None,
                 PeerAnswer::Silent => continue,
             };
             if let Some(last) = last {
@@ -132,7 +132,7 @@ mod tests {
         assert!((1..=TOKENS).all(|digest| first.extend(digest, 100, 110)));
         tokio::spawn(answer(&one.handle(), first));
         tokio::spawn(answer(&two.handle(), Arc::clone(&second)));
-        // The third member does not serve the topic, like an older release.
+        // The third member does not serve the topic.
         eventually("two answers", async || learn(&two.handle(), &second, u64::MAX, WAIT_TIMEOUT).await.len() == 2)
             .await;
         one.stop().await;

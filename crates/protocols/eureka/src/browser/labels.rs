@@ -16,8 +16,8 @@ frontend::labels! {
                 "请检查其网络、负载均衡器、DNS 和密码。若实例确已停止，请运行 `conclave eureka end-hold`。";
         MEMBERS_WITHOUT_PEERS = "members_without_peers": "members that do not replicate with the Eureka servers",
             "未与 Eureka 服务器进行复制的节点";
-            advice: "Upgrade them and set eureka.peers there, before clients move. After the move, remove the key on all members.",
-                "请在迁移客户端之前升级这些节点并设置 eureka.peers。迁移完成后，请在所有节点上删除该配置项。";
+            advice: "Set eureka.peers there, before clients move. After the move, remove the key on all members.",
+                "请在迁移客户端之前在这些节点上设置 eureka.peers。迁移完成后，请在所有节点上删除该配置项。";
         PEERS_NOT_SENDING = "peers_not_sending": "members that get no replication from the Eureka servers",
             "未收到 Eureka 服务器复制数据的节点";
             advice: "Add the URL of each member, with user and password, to the defaultZone of each server.",

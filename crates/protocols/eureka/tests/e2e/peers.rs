@@ -358,7 +358,6 @@ async fn a_cached_list_brings_back_no_instance_of_nacos_and_none_that_a_full_del
     assert!(member.status_of(OF_NACOS).await.is_some() && member.status_of("own").await.is_some());
 }
 
-/// An older release does not answer the members' question either.
 #[tokio::test]
 async fn the_status_names_a_member_that_does_not_replicate() {
     // Nothing can listen on port 0.

@@ -80,7 +80,7 @@ async fn clients_of_different_members_count_together_and_hear_of_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn requests_are_refused_until_all_members_have_the_protocol() {
+async fn requests_are_refused_until_the_upgrade_is_finished() {
     let mut cluster = cluster(3, &[]);
     // An older founder that came late would be refused.
     cluster.plans.iter_mut().for_each(|plan| plan.options.limits.bootstrap_requires_all = true);
@@ -89,13 +89,11 @@ async fn requests_are_refused_until_all_members_have_the_protocol() {
     let [one, two, old] = cluster.start_array().await;
     let mut client = Client::of(&one).await;
     let refused = client.ask("add apples 3").await;
-    assert!(
-        refused.starts_with("error: not applied") && refused.contains("all members, with one version"),
-        "{refused}"
-    );
+    assert!(refused.starts_with("error: not applied") && refused.contains("conclave upgrade finish"), "{refused}");
 
     old.stop().await;
     let new = upgraded.start().await;
+    test_kit::eventually("the upgrade ends", async || matches!(one.handle().finish_upgrade().await, Ok(Ok(_)))).await;
     assert_eq!(client.insist("add apples 3").await, "3");
     assert_eq!(Client::of(&new).await.insist("get apples").await, "3");
     assert_eq!(one.handle().view().hash(), new.handle().view().hash());

@@ -124,7 +124,7 @@ async fn submit(shared: &Shared, command: BalanceCommand) -> Result<Vec<(Partiti
             debug!("the leader refuses a command of the balancer: {reason}");
             return Ok(Vec::new());
         }
-        Err(error) => return Err(explained(&error)),
+        Err(error) => return Err(error.to_string()),
     };
     let Command::Balance(BalanceCommand::Steps(submitted)) = command else { return Ok(Vec::new()) };
     let reasons = outcomes(&answer).map_err(|_| "the leader's reply is invalid")?;
@@ -138,14 +138,6 @@ fn has_newer_orders(shared: &Shared, command: &Command) -> bool {
         _ => return false,
     };
     Tables(&shared.member.view()).balance().version != planned_for
-}
-
-/// The text of an error of a balancing command.
-pub(super) fn explained(error: &SubmitError) -> String {
-    match error {
-        SubmitError::Malformed => "the leader's release cannot balance Kafka: upgrade all members".to_owned(),
-        _ => error.to_string(),
-    }
 }
 
 type Job = Box<dyn FnOnce(&mut Balancer) + Send>;

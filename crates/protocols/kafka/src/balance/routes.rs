@@ -13,7 +13,6 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use super::driver::explained;
 use super::json::{
     BrokerChoice, DRAIN_PATH, PLAN_PATH, Plan, PlanRequest, RUN_PATH, SETTINGS_PATH, STATUS_PATH, STOP_PATH, Status,
     UNDRAIN_PATH,
@@ -116,7 +115,7 @@ async fn order(shared: State<Arc<Shared>>, command: BalanceCommand) -> Answer<St
     match shared.submit(&Command::Balance(command)).await {
         Ok(_) => status(shared).await.map_err(|(code, why)| (code, format!("the change is made, but {why}"))),
         Err(SubmitError::Refused(reason)) => Err(refused(&reason)),
-        Err(error) => Err(unavailable(&explained(&error))),
+        Err(error) => Err(unavailable(&error.to_string())),
     }
 }
 

@@ -8,7 +8,6 @@ use frontend::view::browser::{
     TaskRequest, TaskResult, newest_state, readable_state,
 };
 
-use super::driver::explained;
 use super::json::{Plan, PlanRequest};
 use super::sizes::Sizes;
 use super::{Observed, PARALLEL_SCANS, dry_run, spawn_low_priority};
@@ -167,6 +166,6 @@ pub(crate) async fn run(shared: &Shared, request: &TaskRequest) -> BrowseResult<
     match shared.submit(&Command::Balance(command)).await {
         Ok(_) => Ok(TaskResult::default()),
         Err(SubmitError::Failed(failure)) => Err(failure.into()),
-        Err(error) => Err(BrowseError::new(BrowseErrorKind::Invalid, explained(&error))),
+        Err(error) => Err(BrowseError::new(BrowseErrorKind::Invalid, error.to_string())),
     }
 }

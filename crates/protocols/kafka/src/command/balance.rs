@@ -1,5 +1,4 @@
-//! Commands of balancing: the operator's orders, and the steps of a plan. A leader of an older release replies
-//! [`Reply::Malformed`](super::Reply::Malformed) to all of them.
+//! Commands of balancing: the operator's orders, and the steps of a plan.
 
 use uuid::Uuid;
 

@@ -12,8 +12,8 @@ use crate::tables::DECISIONS;
 /// The reason for fencing a broker.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum FenceCause {
-    /// The failure detector found it dead. Members of older versions send no evidence.
-    PortsRefused(Option<String>),
+    /// The failure detector found it dead.
+    PortsRefused(String),
     /// Its session of this length ran out.
     SessionExpired(Duration),
     /// Its heartbeat asks for it.
@@ -57,7 +57,7 @@ impl BrokerEvent {
     pub(super) fn record(self, context: &Context, transaction: &mut Transaction<'_>) {
         let (action, cause, is_routine) = describe(&self.change);
         let measured = match self.change {
-            BrokerChange::Fenced(FenceCause::PortsRefused(evidence)) => evidence,
+            BrokerChange::Fenced(FenceCause::PortsRefused(evidence)) => Some(evidence),
             BrokerChange::Fenced(FenceCause::SessionExpired(timeout)) => {
                 Some(format!("no heartbeat for {} ms (kafka.session_timeout)", timeout.as_millis()))
             }

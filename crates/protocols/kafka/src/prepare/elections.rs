@@ -12,9 +12,6 @@ use super::partition::{Change, Election};
 use crate::error::{ApiError, outcome, shown};
 use crate::records::{NO_LEADER, PartitionRecord};
 
-/// Elections of one round of periodic work under a leader of an older release. The others wait for the next round.
-pub(crate) const ELECTIONS: usize = 1000;
-
 impl Decision<'_, '_> {
     pub(super) fn elect_leaders(&mut self, request: &ElectLeadersRequest) -> Result<ElectLeadersResponse, ApiError> {
         let election = match request.election_type {

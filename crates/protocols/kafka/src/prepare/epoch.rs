@@ -2,7 +2,7 @@
 
 use frontend::live::history_start;
 use node::Context;
-use state::{Formats, LeaseId, State, Transaction};
+use state::{LeaseId, State, Transaction};
 
 use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::log_writer::{LogWriter, append_epoch, append_voters};
@@ -66,7 +66,7 @@ pub(super) fn begin(
         let mut quorum = Quorum { cluster_id, leader, voters, epoch: 1, term: context.term, ..Quorum::default() };
         quorum.has_access_index = true;
         append_epoch(transaction, &mut quorum);
-        let records = first_records(rules, transaction.state().formats());
+        let records = first_records(rules);
         let mut writer = LogWriter::new(transaction, quorum);
         records.iter().for_each(|record| writer.append(record));
         writer.close_batch();
@@ -114,8 +114,8 @@ fn is_too_new(tables: Tables<'_>, rules: &Rules) -> bool {
         && [BROKERS, TOPICS].iter().all(|table| tables.0.is_empty(*table))
 }
 
-fn first_records(rules: &Rules, formats: Formats) -> Vec<Record> {
-    let features = first_features(rules.first_release, formats).into_iter();
+fn first_records(rules: &Rules) -> Vec<Record> {
+    let features = first_features(rules.first_release).into_iter();
     let mut records: Vec<Record> =
         features.map(|(name, level)| FeatureLevelRecord { name: name.to_owned(), level }.into()).collect();
     records.push(

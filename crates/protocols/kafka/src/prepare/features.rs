@@ -11,7 +11,7 @@ use super::cluster::{BROKER, MIN_IN_SYNC};
 use super::decision::Decision;
 use crate::error::{ApiError, outcome};
 use crate::records::{ConfigRecord, FeatureLevelRecord, Record};
-use crate::releases::{self, ELIGIBLE_REPLICAS_LEVEL, NEW_RECORDS, SUPPORTED_FEATURES};
+use crate::releases::{ELIGIBLE_REPLICAS_LEVEL, NEW_RECORDS, SUPPORTED_FEATURES};
 use crate::tables::{ELIGIBLE_REPLICAS, METADATA_VERSION};
 
 /// The protocol between controllers, which is no part of the metadata. Its level says that the log has a list of voters.
@@ -105,9 +105,6 @@ impl Decision<'_, '_> {
         let (_, lowest, highest) = supported.ok_or("The controllers do not support it.")?;
         if !(*lowest..=*highest).contains(&level) {
             return Err(format!("The controllers support versions {lowest} to {highest}."));
-        }
-        if releases::formats_of(name, level) > self.cluster.tables.0.formats() {
-            return Err("Upgrade all members of Conclave first, and run `conclave upgrade finish`.".to_owned());
         }
         for broker in self.cluster.brokers().values() {
             let range = broker.features.iter().find(|feature| feature.name == name);

@@ -7,14 +7,13 @@ use std::ops::Bound;
 
 use frontend::live::history_start;
 use frontend::live::load::LoadRules;
-use state::{Formats, LeaseId, State, TableId, TableSpec, Transaction};
+use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::records::fields::Field;
 use crate::records::{PartitionRecord, ProducerIdsRecord};
-use crate::releases;
 use crate::tables::{
-    ACCESS, BROKERS, FEATURES, LOG, PARTITIONS, PRODUCERS, PROTOCOL, QUORUM, QUOTAS, Quorum, ROW_VERSION, SCRAM,
-    SETTINGS, TOPICS, Tables, row_value,
+    ACCESS, BROKERS, LOG, PARTITIONS, PRODUCERS, PROTOCOL, QUORUM, QUOTAS, Quorum, ROW_VERSION, SCRAM, SETTINGS,
+    TOPICS, Tables, row_value,
 };
 
 /// Skipped revisions that are too few to note. A live import skips some with each order.
@@ -43,18 +42,11 @@ impl LoadRules for KafkaLoadRules {
             transaction.revoke(session);
         }
         transaction.delete_range(LOG, Bound::Unbounded, Bound::Unbounded);
-        // This key is below those of all partitions. Revision 0 shows the load to an older leader too, however short the jump is.
+        // This key is below those of all partitions. Revision 0 shows the load, however short the jump is.
         let quorum =
             Quorum { start_offset: quorum.end_offset, raised_to: vec![0], raised_at: 0, revision: 0, ..quorum };
         transaction.put(QUORUM, &[], &row_value(&quorum), LeaseId::NONE);
         transaction.finish();
-    }
-
-    fn formats_of(&self, table: TableId, key: &[u8], value: &[u8]) -> Formats {
-        match (table, str::from_utf8(key), read(value)) {
-            (FEATURES, Ok(feature), Some(level)) => releases::formats_of(feature, level),
-            _ => Formats::First,
-        }
     }
 
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {

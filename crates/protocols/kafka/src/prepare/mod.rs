@@ -48,7 +48,6 @@ pub(crate) use self::configs::GroupLimits;
 pub(crate) use self::configs::imported::{InvalidSetting, invalid_setting, tiered_topics};
 #[cfg(any(test, feature = "oracle"))]
 pub(crate) use self::configs::known_settings;
-pub(crate) use self::elections::ELECTIONS;
 pub(crate) use self::epoch::skip_ahead;
 pub(crate) use self::log_writer::{control, kraft_version, voters};
 pub(crate) use self::lookup::{Controller, look_up};

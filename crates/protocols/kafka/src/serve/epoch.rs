@@ -14,7 +14,6 @@ use super::shared::{Shared, SubmitError};
 use super::warnings;
 use crate::command::{Command, Voter};
 use crate::ids::{cluster_id, directory_id};
-use crate::prepare::ELECTIONS;
 use crate::records::Endpoint;
 use crate::tables::{LOG, Tables};
 
@@ -112,22 +111,18 @@ pub(super) async fn append_no_ops(shared: &Shared) {
     }
 }
 
-/// Has periodic work done, and tells whether there may be more. A leader of an older release stops after a round of elections.
+/// Has periodic work done, and tells whether there may be more.
 async fn work(shared: &Shared, command: &Command) -> bool {
     let end = || shared.quorum().map_or(0, |quorum| quorum.end_offset);
     let before = end();
-    let mut decided = shared.submit(command).await;
-    if *command == Command::Resume && matches!(decided, Err(SubmitError::Malformed)) {
-        decided = shared.submit(&Command::Tick).await;
-    }
-    match decided {
+    match shared.submit(command).await {
         // The steps so far stay, and the next round finds less to do.
         Err(SubmitError::Failed(Failure::Unknown(Reason::TimedOut { .. }))) if end() > before => true,
         Err(error) => {
             warn!("periodic work of the Kafka controllers failed: {error}");
             false
         }
-        Ok(_) => end() - before >= ELECTIONS as i64,
+        Ok(_) => false,
     }
 }
 

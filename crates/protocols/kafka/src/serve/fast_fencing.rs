@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::fencing_log::Cause;
-use super::shared::{Shared, SubmitError};
+use super::shared::Shared;
 use crate::command::Command;
 use crate::error::shown;
 use crate::explain::broker_subject;
@@ -194,11 +194,7 @@ async fn fence(shared: &Shared, broker: i32, evidence: &Evidence) {
         return;
     };
     shared.fence_causes.note(broker, epoch, Cause::Gone);
-    let mut fenced = shared.submit(&Command::Fence { broker, epoch, evidence: Some(evidence.to_string()) }).await;
-    if matches!(fenced, Err(SubmitError::Malformed)) {
-        // The leader has an older version, which knows the command only without evidence.
-        fenced = shared.submit(&Command::Fence { broker, epoch, evidence: None }).await;
-    }
+    let fenced = shared.submit(&Command::Fence { broker, epoch, evidence: evidence.to_string() }).await;
     let milliseconds = (evidence.elapsed + now.elapsed()).as_millis();
     match fenced {
         Ok(_) => {

@@ -4,8 +4,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use kafka_protocol::error::ResponseError;
-use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use kafka_protocol::protocol::Decodable as _;
+use kafka_protocol::messages::BrokerHeartbeatRequest;
 
 use super::fencing_log::Cause;
 use super::requests::{RequestContext, decide, has_right};
@@ -36,12 +35,6 @@ pub(super) async fn heartbeat(
     let read_offset = if request.want_shut_down { read_offset(shared, request.broker_id.0) } else { i64::MIN };
     note_fence_request(shared, request);
     let (answer, _) = decide(shared, sender, frame, read_offset, RequestOptions::default()).await?;
-    let code =
-        BrokerHeartbeatResponse::decode(&mut answer.clone(), frame.version).map_or(-1, |answer| answer.error_code);
-    // A leader of an older release leaves the rest of a large change to the periodic work.
-    if code == ResponseError::RequestTimedOut.code() {
-        shared.unfinished.notify_one();
-    }
     if is_allowed {
         // The broker sent no heartbeat while it waited for this answer.
         renew(shared, request);

@@ -12,7 +12,7 @@ use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
 use kafka_protocol::protocol::{Decodable as _, Request as Message, StrBytes};
 use node::{Context, NodeId, Protocol as _, Step};
-use state::{Formats, State, Transaction, Work};
+use state::{State, Transaction, Work};
 use uuid::Uuid;
 
 use crate::command::{Command, Reply, RequestOptions, Voter};
@@ -39,14 +39,8 @@ pub(crate) struct Leader {
 impl Leader {
     /// A leader that has begun the log.
     pub(crate) fn new(rules: Rules, cluster_id: &str) -> Leader {
-        Leader::with_formats(rules, cluster_id, Formats::First)
-    }
-
-    /// The leader of members that write these formats.
-    pub(crate) fn with_formats(rules: Rules, cluster_id: &str, formats: Formats) -> Leader {
         let kafka = Kafka::new(rules);
-        let mut state = State::new(&SPECS);
-        state.write_as(formats);
+        let state = State::new(&SPECS);
         let budget = (u64::MAX, u64::MAX);
         let mut leader = Leader { kafka, state, term: 1, budget, steps: Vec::new(), random: 0 };
         leader.begin(3001, cluster_id);
@@ -118,7 +112,7 @@ impl Leader {
     /// Fences a broker as the failure detector does.
     pub(crate) fn kill(&mut self, broker: i32) {
         if let Some(known) = self.tables().broker(broker) {
-            self.command(&Command::Fence { broker, epoch: known.broker_epoch, evidence: None });
+            self.command(&Command::Fence { broker, epoch: known.broker_epoch, evidence: "refused".into() });
         }
     }
 }

@@ -1,18 +1,13 @@
 //! A dead broker is fenced at once. One that lives never is, whatever happens to its connections.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use conclave_kafka::FRONT_END;
 use frontend::DecisionRecord;
 use frontend::view::Page;
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
-use node::{Context, Protocol, ProtocolId};
-use state::{LeaseId, TableSpec, Transaction};
 use test_kit::{eventually, line_with};
 use tokio::net::{TcpListener, TcpSocket};
 
-use crate::client::{CLUSTER_ID, Client, Member, cluster, creation, registration};
+use crate::client::{CLUSTER_ID, Client, Member, creation, registration};
 
 /// No session ends during a test.
 const LONG_SESSION: (&str, &str) = ("kafka.session_timeout", "10m");
@@ -96,37 +91,6 @@ async fn a_dead_broker_is_fenced_at_once_only_if_a_replica_in_sync_shows_life() 
                 .await;
         }
     }
-}
-
-/// The decisions of a version whose commands end at the number 5.
-struct OlderLeader(Arc<dyn Protocol>);
-
-impl Protocol for OlderLeader {
-    fn id(&self) -> ProtocolId {
-        self.0.id()
-    }
-
-    fn tables(&self) -> &'static [TableSpec] {
-        self.0.tables()
-    }
-
-    fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
-        self.0.prepare(context, transaction, if request[0] > 5 { &[u8::MAX] } else { request })
-    }
-
-    fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
-        self.0.expire(context, transaction, lease);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_cannot_read_the_evidence_fences_a_dead_broker_too() {
-    let mut settings = (FRONT_END.settings)();
-    settings.read(LONG_SESSION.0, LONG_SESSION.1).unwrap();
-    let older = cluster(1, &[LONG_SESSION]).protocols(&[Arc::new(OlderLeader((FRONT_END.protocol)(&settings)))]);
-    let member = Member::new(older.start_one().await);
-    let (decision, ..) = kill_second_broker(&member).await;
-    assert!(decision.cause.contains("refused") && decision.evidence.starts_with("broker epoch"), "{decision:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

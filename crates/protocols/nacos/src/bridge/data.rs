@@ -116,7 +116,6 @@ pub(super) mod tests {
 
     pub(crate) fn bridged() -> State {
         let mut state = State::new(&SPECS);
-        state.enable_tables(|_| true);
         assert_eq!(verdict(&mut state, Change::Begin(OldServers::default()).unguarded()), Verdict::Done);
         state
     }
@@ -135,14 +134,6 @@ pub(super) mod tests {
             let stored = config(&state, &key, &Variant::Formal).unwrap();
             assert_eq!([stored.created_milliseconds, stored.modified_milliseconds], expected);
         }
-    }
-
-    #[test]
-    fn no_bridge_begins_while_an_older_member_can_join() {
-        let mut state = State::new(&SPECS);
-        state.enable_tables(|_| false);
-        assert_eq!(verdict(&mut state, Change::Begin(OldServers::default()).unguarded()), Verdict::Unknown);
-        assert!(bridge::bridge(&state).is_none());
     }
 
     #[test]

@@ -28,7 +28,8 @@ pub(crate) const BEGIN: &str = "/nacos/bridge/begin";
 pub(crate) const FINISH: &str = "/nacos/bridge/finish";
 pub(crate) const ABANDON: &str = "/nacos/bridge/abandon";
 
-pub(crate) const UPGRADE_FIRST: &str =
+/// The meaning of `Verdict::Unknown` from a leader of commit f4b347c1.
+const UPGRADE_FIRST: &str =
     "cannot begin a bridge while older members can join: upgrade all members, and run `conclave upgrade finish`";
 
 pub(crate) const WAYS_OUT: &str = "If only the leader cannot reach the old servers, choose another with `conclave member lead`. If the \
@@ -54,16 +55,14 @@ pub(crate) struct Standing {
     pub(crate) authentication: Option<bool>,
     /// Whether the tokens of the old servers are accepted.
     pub(crate) has_previous_key: bool,
-    /// Whether a member without the bridge could still join.
-    pub(crate) awaits_upgrade: bool,
     /// `nacos.max_content_bytes`
     pub(crate) content_bytes: usize,
     /// `nacos.metadata_bytes`
     pub(crate) metadata_bytes: usize,
-    /// `nacos.max_details_bytes`. An older member tells neither this nor the following fields.
-    pub(crate) details_bytes: Option<usize>,
-    pub(crate) max_variants: Option<usize>,
-    pub(crate) max_namespaces: Option<usize>,
+    /// `nacos.max_details_bytes`
+    pub(crate) details_bytes: usize,
+    pub(crate) max_variants: usize,
+    pub(crate) max_namespaces: usize,
     pub(crate) write_limits: WriteLimits,
     pub(crate) refused_count: u64,
     /// The age of the last complete pass over all configurations.
@@ -95,12 +94,11 @@ async fn show(State(shared): State<Arc<Shared>>) -> Answer {
     let limits = Standing {
         authentication: settings.auth.authentication.or(crate::auth::is_enabled(&shared).then_some(true)),
         has_previous_key: crate::auth::has_previous_key(&shared),
-        awaits_upgrade: !bridge::excludes_older_members(&view),
         content_bytes: settings.config.max_content_bytes,
         metadata_bytes: settings.naming.metadata_bytes,
-        details_bytes: Some(settings.config.max_details_bytes),
-        max_variants: Some(settings.config.max_variants),
-        max_namespaces: Some(settings.config.max_namespaces),
+        details_bytes: settings.config.max_details_bytes,
+        max_variants: settings.config.max_variants,
+        max_namespaces: settings.config.max_namespaces,
         write_limits: WriteLimits::of(shared.member.limits()),
         compared: bridge::compared(&view).unwrap_or_default(),
         ..Standing::default()

@@ -12,7 +12,7 @@ use super::present::{self, Consent};
 use super::rows::Rows;
 use super::source::{Api, Source};
 use super::{Options, READ_TIMEOUT, TOKENS, copy};
-use crate::bridge::pages::{ABANDON, BEGIN, CHECK, FINISH, STATUS, Standing, UPGRADE_FIRST, WAYS_OUT};
+use crate::bridge::pages::{ABANDON, BEGIN, CHECK, FINISH, STATUS, Standing, WAYS_OUT};
 use crate::settings::Settings;
 use crate::tables::accounts::has_administrator;
 use crate::tables::bridge::OldServers;
@@ -77,7 +77,7 @@ async fn run(arguments: Arguments, members: Arc<dyn AdminClient>) -> CommandResu
     let earlier = standing.compared;
     ask(members, FINISH, Some(json!(options.skip_refused))).await?;
     let standing = wait(members, PATIENCE, |standing| !standing.is_finishing).await?;
-    // A broken bridge compares nothing, and neither does an older leader.
+    // A broken bridge compares nothing.
     let compared = if standing.compared == earlier { String::new() } else { printed(&standing.compared.lines) };
     if standing.addresses.is_some() {
         return Err(CommandError::Remote(format!(
@@ -95,9 +95,9 @@ async fn rehearse(old: &mut OldServers, standing: &Standing) -> Result<Rows, Fai
     old.is_v3 = Source::needs_v3(&client).await?;
     let mut settings = Settings::default();
     settings.config.max_content_bytes = standing.content_bytes;
-    settings.config.max_details_bytes = standing.details_bytes.unwrap_or(settings.config.max_details_bytes);
-    settings.config.max_variants = standing.max_variants.unwrap_or(settings.config.max_variants);
-    settings.config.max_namespaces = standing.max_namespaces.unwrap_or(settings.config.max_namespaces);
+    settings.config.max_details_bytes = standing.details_bytes;
+    settings.config.max_variants = standing.max_variants;
+    settings.config.max_namespaces = standing.max_namespaces;
     settings.naming.metadata_bytes = standing.metadata_bytes;
     let mut rows = Rows::new(crate::serve::now_milliseconds(), settings);
     rows.limits = standing.write_limits;
@@ -112,9 +112,6 @@ async fn begin(
 ) -> CommandResult {
     let options = &arguments.options;
     check_members(members).await?;
-    if standing.awaits_upgrade {
-        return Err(CommandError::Remote(UPGRADE_FIRST.to_owned()));
-    }
     let mut old = options.old_servers(addresses)?;
     let copied = rehearse(&mut old, standing).await;
     let mut rows = copied.map_err(|failure| CommandError::Remote(failure.to_string()))?;
@@ -155,18 +152,18 @@ async fn begin(
     Ok(describe(&standing) + "Applications can move now.\n")
 }
 
-/// As the leader, a member without the bridge stops it. An older one also stores publications that the next copy undoes.
+/// As the leader, a member without the bridge stops it.
 async fn check_members(members: &dyn AdminClient) -> Result<(), CommandError> {
     for member in members.members() {
         if members.request(&member, STATUS, None).await.is_err_and(|error| error.status == Some(404)) {
-            let advice = "each member must serve Nacos, and have a version with the bridge";
+            let advice = "each member must serve Nacos";
             return Err(CommandError::Remote(format!("{member} cannot run the bridge: {advice}")));
         }
     }
     Ok(())
 }
 
-/// Finds the causes for which the members would refuse to begin, before any data are deleted. An older member cannot tell.
+/// Finds the causes for which the members would refuse to begin, before any data are deleted.
 async fn check_old_servers(members: &dyn AdminClient, old: &OldServers) -> Result<(), CommandError> {
     let mut refusals = Vec::new();
     for member in members.members() {
@@ -293,7 +290,7 @@ mod tests {
                 assert_eq!(path, STATUS);
                 Ok(json!({"addresses": "old", "failure": "cut"}).to_string())
             } else {
-                Ok(json!({"awaits_upgrade": true}).to_string())
+                Ok(json!({}).to_string())
             }))
         }
 
@@ -319,13 +316,9 @@ mod tests {
 
     #[tokio::test]
     async fn no_bridge_begins_beside_a_member_that_cannot_run_it() {
-        for (members, words) in [
-            (Members(&["newer", "older"], Mutex::default()), "older cannot run the bridge"),
-            (Members(&["newer"], Mutex::default()), UPGRADE_FIRST),
-        ] {
-            let arguments = Arguments::parse_from(["follow", &test_kit::free_address(), "--dry-run"]);
-            let error = run(arguments, Arc::new(members)).await.unwrap_err();
-            assert!(error.to_string().contains(words), "{error}");
-        }
+        let members = Members(&["newer", "older"], Mutex::default());
+        let arguments = Arguments::parse_from(["follow", &test_kit::free_address(), "--dry-run"]);
+        let error = run(arguments, Arc::new(members)).await.unwrap_err();
+        assert!(error.to_string().contains("older cannot run the bridge"), "{error}");
     }
 }

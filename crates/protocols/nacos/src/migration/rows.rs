@@ -4,7 +4,7 @@ use frontend::{Import, ImportError, ImportedRows};
 use node::{Context, NodeId, Protocol as _};
 use prost::Message as _;
 use registry::ServiceName;
-use state::{Formats, RowNumbers, State, TableSpec};
+use state::{MAX_ROW_BYTES, RowNumbers, State, TableSpec};
 
 use super::answers;
 use super::convert::{self, Findings, WriteLimits};
@@ -36,9 +36,7 @@ pub(super) struct Rows {
 impl Rows {
     pub(super) fn new(time_milliseconds: u64, settings: Settings) -> Rows {
         let tables = [(registry::SHARED.protocol)().tables(), &SPECS[..]].concat();
-        let mut state = State::new(&tables);
-        // The first formats with large rows.
-        state.write_as(Formats::Third);
+        let state = State::new(&tables);
         Rows {
             state,
             tables,
@@ -139,7 +137,7 @@ impl Rows {
         transaction.finish();
         let cause = match Outcome::decode(reply).expect("this program made the reply").verdict() {
             Verdict::Done => return,
-            Verdict::TooLarge => format!("it exceeds the limit of a row, {} bytes", self.state.max_row_bytes()),
+            Verdict::TooLarge => format!("it exceeds the limit of a row, {MAX_ROW_BYTES} bytes"),
             Verdict::TooMany if is_publication => {
                 format!("the limit is nacos.max_variants = {}", self.settings.config.max_variants)
             }

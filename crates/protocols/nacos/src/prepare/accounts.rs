@@ -53,7 +53,7 @@ pub(crate) struct AccountReply {
     /// The reason, if nothing was changed. Empty for a change that the leader does not know.
     #[prost(string, tag = "2")]
     pub(crate) refusal: String,
-    /// The configuration key, if a limit is the reason. Older leaders leave it out.
+    /// The configuration key, if a limit is the reason.
     #[prost(string, optional, tag = "3")]
     pub(crate) limit: Option<String>,
 }

@@ -38,7 +38,7 @@ pub(super) fn publish(context: &Context, transaction: &mut Transaction<'_>, publ
 
 /// Whether the variant exists already, or the reason to refuse the write.
 fn check(state: &State, write: &Write, max_variants: u64) -> Result<bool, Verdict> {
-    if write.encoded_len() + ROW_RESERVE_BYTES > state.max_row_bytes() {
+    if write.encoded_len() + ROW_RESERVE_BYTES > state::MAX_ROW_BYTES {
         return Err(Verdict::TooLarge);
     }
     let checksums = checksums(state, &write.key);

@@ -131,9 +131,6 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         return Verdict::Absent.into();
     }
     match (change, present) {
-        (Change::Begin(_), _) if !bridge::excludes_older_members(transaction.state()) => {
-            return Verdict::Unknown.into();
-        }
         (Change::Begin(old), present) => begin(context, transaction, old, present.as_ref()),
         (Change::Finish(skips), Some(present)) => {
             put(transaction, BRIDGE, &Bridge { finishing: Some(skips), ..present });
@@ -168,7 +165,7 @@ pub(super) fn decide(context: &Context, transaction: &mut Transaction<'_>, reque
         (Change::Mark(key), _) => set_mark(transaction, CONFIGS, &key, true),
         (Change::AddVersion(add), _) => {
             let AddVersion { key, version, retention } = *add;
-            if version.encoded_len() + configs::ROW_RESERVE_BYTES > transaction.state().max_row_bytes() {
+            if version.encoded_len() + configs::ROW_RESERVE_BYTES > state::MAX_ROW_BYTES {
                 return Verdict::TooLarge.into();
             }
             history::insert(transaction, &key, version, retention);

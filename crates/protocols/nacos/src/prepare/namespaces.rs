@@ -31,7 +31,7 @@ pub(super) fn remove(transaction: &mut Transaction<'_>, id: &str) -> Verdict {
 
 fn write(transaction: &mut Transaction<'_>, id: &str, put: &PutNamespace) -> Verdict {
     let value = put.description.encode_to_vec();
-    if id.len() + value.len() > transaction.state().max_row_bytes() {
+    if id.len() + value.len() > state::MAX_ROW_BYTES {
         return Verdict::TooLarge;
     }
     transaction.put(NAMESPACES, id.as_bytes(), &value, LeaseId::NONE);

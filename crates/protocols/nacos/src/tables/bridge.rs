@@ -1,4 +1,4 @@
-//! The rows of the bridge to old servers. They lie among the counters, where older programs ignore them. Decides nothing.
+//! The rows of the bridge to old servers. They lie among the counters. Decides nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,10 +159,4 @@ pub(crate) fn digests(state: &State, is_wanted: impl Fn(TableId, &[u8]) -> bool)
     let users = accounts::users(state).filter(|(name, _)| is_wanted(ACCOUNTS, &user_key(name)));
     let users = users.map(|(name, user)| (format!("user/{name}"), md5_of(&user.secrets.password_hash)));
     configs.chain(users).collect()
-}
-
-/// Whether the cluster refuses programs without the bridge. As the leader, those store publications that the next copy undoes.
-/// The late tables are as old as the bridge.
-pub(crate) fn excludes_older_members(state: &State) -> bool {
-    state.may_write(TableId::LATE[0])
 }

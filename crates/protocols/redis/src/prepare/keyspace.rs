@@ -233,7 +233,7 @@ impl<'a, 'state> Writer<'a, 'state> {
         let bytes = data.bytes();
         let is_spread = matches!(data, Data::Spread(_));
         // A load keeps a token's row, but would not keep the rows of elements.
-        let may_spread = self.transaction.state().formats() >= Spread::FORMATS && !key.starts_with(FENCING_TOKENS);
+        let may_spread = !key.starts_with(FENCING_TOKENS);
         self.limits.check_value(data.type_name(), bytes)?;
         self.limits.check_elements(data.type_name(), elements, is_spread || may_spread)?;
         if is_spread || !may_spread || elements <= SMALL_ELEMENTS {

@@ -80,11 +80,10 @@ impl Limits {
         if elements <= limit {
             return Ok(());
         }
-        let until = if limit < self.elements(true) { " until `conclave upgrade finish`" } else { "" };
         Err(Refusal::over_limit(
             "max_elements",
             format!(
-                "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {limit}{until}. Nothing was changed"
+                "ERR {type_name} too large: {elements} elements, the limit is redis.max_elements = {limit}. Nothing was changed"
             ),
         ))
     }

@@ -1,9 +1,9 @@
 //! Rules for Redis's keys in `conclave snapshot load`. Knows no step of a load.
 
 use frontend::live::load::LoadRules;
-use state::{Formats, LeaseId, State, TableId, TableSpec};
+use state::{LeaseId, State, TableId, TableSpec};
 
-use crate::tables::{self, Data, Database, ELEMENTS, Entry, FIRST_ELEMENT, Spread, split_scan_key};
+use crate::tables::{self, Data, Database, Entry, split_scan_key};
 
 /// The start of the keys in which Redisson counts the tokens of its fenced locks.
 pub(super) const FENCING_TOKENS: &[u8] = b"redisson_lock_token:";
@@ -15,10 +15,6 @@ impl LoadRules for RedisLoadRules {
     /// Scripts are a cache.
     fn holds_data(&self, state: &State, _: &[TableSpec]) -> bool {
         tables::key_count(state) > 0
-    }
-
-    fn formats_of(&self, table: TableId, key: &[u8], _: &[u8]) -> Formats {
-        if table == ELEMENTS && key >= FIRST_ELEMENT { Spread::FORMATS } else { Formats::First }
     }
 
     /// No fencing token is given twice. Other counters are loaded as they are, because a semaphore or a latch also counts down.

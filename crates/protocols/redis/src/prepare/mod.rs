@@ -27,7 +27,7 @@ use bytes::Bytes;
 use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use resp::Value;
-use state::{Formats, LeaseId, State, TableId, TableSpec, Transaction};
+use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 pub(crate) use self::dispatch::{Access, Known, classify, commands};
 use self::keyspace::{Reader, Writer};
@@ -118,7 +118,7 @@ impl Protocol for Redis {
             writer.roll_back();
             assert_eq!(writer.transaction.state().revision(), revision, "a request over a limit changes no key");
         }
-        outcome.unwrap_or_else(Refusal::into_reply).to_reply(transaction.state().formats() >= Formats::Seventh)
+        outcome.unwrap_or_else(Refusal::into_reply).to_reply()
     }
 
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
@@ -139,7 +139,7 @@ fn decide(writer: &mut Writer<'_, '_>, request: &[u8], may_select: bool) -> Outc
             transactions::exec(writer, &exec)
         }
         Some(Kind::Selected(selected)) if may_select => {
-            writer.database = server::database(writer.transaction.state(), selected.database.into())?;
+            writer.database = server::database(selected.database.into())?;
             decide(writer, &selected.request, false)
         }
         _ => Err(Refusal::error("ERR the leader does not know this request: it runs another version")),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use resp::{Value, errors};
-use state::{LeaseId, State};
+use state::LeaseId;
 
 use super::arguments::integer;
 use super::keyspace::{Reader, Writer};
@@ -40,25 +40,18 @@ pub(super) fn echo(_: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     Ok(Value::Bulk(arguments[0].clone()))
 }
 
-/// A database that is not enabled ends the request, so that no later command takes database 0 for it.
-pub(super) fn database(state: &State, number: i64) -> Outcome<Database> {
-    let database = Database::new(number).ok_or_else(|| Refusal::error("ERR DB index is out of range"))?;
-    if database.is_enabled(state) {
-        return Ok(database);
-    }
-    Err(Refusal::Limit(Value::Error(format!(
-        "ERR database {number} is not available yet: upgrade all members, and run `conclave upgrade finish`"
-    ))))
+pub(super) fn database(number: i64) -> Outcome<Database> {
+    Database::new(number).ok_or_else(|| Refusal::error("ERR DB index is out of range"))
 }
 
 /// The database that the argument of `SELECT` names, or the reply that refuses it.
-pub(crate) fn selected(state: &State, word: &[u8]) -> Result<Database, Value> {
-    integer(word).and_then(|number| database(state, number)).map_err(Refusal::into_reply)
+pub(crate) fn selected(word: &[u8]) -> Result<Database, Value> {
+    integer(word).and_then(database).map_err(Refusal::into_reply)
 }
 
 /// For the rest of a transaction or a script.
 pub(super) fn select(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
-    writer.database = database(writer.transaction.state(), integer(&arguments[0])?)?;
+    writer.database = database(integer(&arguments[0])?)?;
     Ok(Value::ok())
 }
 

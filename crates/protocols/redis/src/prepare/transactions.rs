@@ -37,7 +37,7 @@ pub(super) fn exec(writer: &mut Writer<'_, '_>, exec: &Exec) -> Outcome {
 fn has_changed(reader: &Reader<'_>, watches: &[Watch]) -> Outcome<bool> {
     let mut missing = BTreeMap::new();
     for Watch { key, revision, database } in watches {
-        let database = server::database(reader.state, (*database).into())?;
+        let database = server::database((*database).into())?;
         reader.spend(0)?;
         match database.get(reader.state, key) {
             Some(row) if row.modified() > *revision => return Ok(true),

@@ -78,9 +78,6 @@ impl Shared {
                     parts.push(part);
                     gone.extend(others);
                 }
-                PeerAnswer::TooOld => parts.extend(missing.get(&member).map(|name| {
-                    Value::Error(format!("ERR cannot count the subscribers of member {name}: upgrade that member"))
-                })),
                 PeerAnswer::NotServed => {}
                 PeerAnswer::Silent => continue,
             }

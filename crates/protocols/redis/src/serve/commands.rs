@@ -35,8 +35,6 @@ pub(super) type Outcome = Result<(Value, Arc<View>), Failure>;
 pub(crate) struct Session {
     database: Database,
     transaction: Transaction,
-    /// The database of a `SELECT` that came before it was enabled, with a clone of [`Shared::misplaced`].
-    awaited: Option<(Database, Arc<()>)>,
 }
 
 impl Service for Shared {
@@ -55,11 +53,7 @@ impl Service for Shared {
 
     async fn execute(&self, client: &Client, session: &mut Session, request: Request) -> Answer {
         let name = request.name();
-        let Session { database, transaction, awaited } = session;
-        // ioredis goes on after a refused `SELECT`. Its locks would stay in database 0, apart from those of newer connections.
-        if name != "select" && awaited.as_ref().is_some_and(|(wanted, _)| wanted.is_enabled(&client.member.view())) {
-            return Answer::Close;
-        }
+        let Session { database, transaction } = session;
         if OWN.iter().any(|own| own.name == name && !own.takes(request.words.len())) {
             return transaction.refuse(errors::wrong_arity(&name)).into();
         }
@@ -81,13 +75,7 @@ impl Service for Shared {
                 Value::Array(vec![Value::bulk("master"), revision, Value::Array(Vec::new())])
             }),
             _ => match prepare::classify(&request.words) {
-                Ok(known) if known.name == "select" => {
-                    let reply = select(&client.member, database, &request.words[1]).await;
-                    if let Some(wanted) = selection(&request.words) {
-                        *awaited = (wanted != *database).then(|| (wanted, Arc::clone(&self.misplaced)));
-                    }
-                    reply
-                }
+                Ok(known) if known.name == "select" => select(database, &request.words[1]),
                 // On the heap, so that other commands do not pay for its size.
                 Ok(known) if Self::blocks(known.name) => {
                     return Box::pin(self.blocking_pop(client, *database, known, &request.words)).await;
@@ -151,12 +139,6 @@ impl Shared {
     }
 
     fn queue(&self, client: &Client, transaction: &mut Transaction, request: Request) -> Value {
-        // An older leader would refuse only the `SELECT`, and run the commands behind it in database 0.
-        if selection(&request.words).is_some()
-            && let Err(refusal) = prepare::selected(&self.member.view(), &request.words[1])
-        {
-            return transaction.refuse(refusal);
-        }
         let Err(refusal) = prepare::classify(&request.words) else {
             return transaction.push(request.words, self.settings.request_bytes(), client.member.share());
         };
@@ -206,16 +188,9 @@ impl Shared {
     }
 }
 
-/// `SELECT` is part of a handshake, so it needs no leader once this member knows that the database is enabled.
-async fn select(member: &Handle, database: &mut Database, word: &[u8]) -> Value {
-    let mut view = member.view();
-    if resp::parse_integer(word).and_then(Database::new).is_some_and(|wanted| !wanted.is_enabled(&view)) {
-        match barrier(member, Operation::new("select")).await {
-            Ok(newest) => view = newest,
-            Err(failure) => return refusal(&failure),
-        }
-    }
-    prepare::selected(&view, word).map(|selected| *database = selected).err().unwrap_or_else(Value::ok)
+/// `SELECT` is part of a handshake, so it needs no leader.
+fn select(database: &mut Database, word: &[u8]) -> Value {
+    prepare::selected(word).map(|selected| *database = selected).err().unwrap_or_else(Value::ok)
 }
 
 /// The database of a valid `SELECT`.

@@ -30,8 +30,6 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) server: Arc<Server>,
     pub(crate) waiters: Waiters,
-    /// Each connection that waits for the database of its `SELECT` holds a clone.
-    pub(crate) misplaced: Arc<()>,
     messages: Messages,
     presence: Mutex<Presence>,
     shutdown: Receiver<bool>,
@@ -58,17 +56,7 @@ pub(crate) fn start(
     let member = member.connection(PROTOCOL);
     let presence = Mutex::default();
     let waiters = Waiters::new(settings.limits.max_waiters);
-    let misplaced = Arc::default();
-    let shared = Arc::new(Shared {
-        member,
-        settings,
-        server,
-        waiters,
-        misplaced,
-        messages,
-        presence,
-        shutdown: shutdown.clone(),
-    });
+    let shared = Arc::new(Shared { member, settings, server, waiters, messages, presence, shutdown: shutdown.clone() });
     let census = Arc::clone(&shared).answer_census();
     let view = Arc::clone(&shared);
     let work = async move {

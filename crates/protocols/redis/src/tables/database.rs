@@ -1,6 +1,4 @@
 //! The 16 databases, and the rows of their keys. Knows no command.
-//!
-//! **Invariant.** Only database 0 has rows in the tables that older versions read. The others have none until all members have their tables.
 
 use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Included};
@@ -38,11 +36,6 @@ impl Database {
 
     pub(crate) fn number(self) -> u8 {
         self.0
-    }
-
-    /// Whether all members have its tables.
-    pub(crate) fn is_enabled(self, state: &State) -> bool {
-        state.may_write(self.keys()) && state.may_write(self.scan_order())
     }
 
     pub(crate) fn keys(self) -> TableId {

@@ -15,7 +15,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::ops::Range;
 
 use bytes::Bytes;
-use state::{Formats, LeaseId, State, Transaction, Work};
+use state::{LeaseId, State, Transaction, Work};
 
 use super::entry::OWN_ROWS;
 use super::{BYTES_PER_WORK, Data, ELEMENTS, FIRST_ELEMENT};
@@ -54,9 +54,6 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    /// From these formats on, all members read spread values.
-    pub(crate) const FORMATS: Formats = Formats::Sixth;
-
     /// Writes the rows of a value that lay in one row. `None` for a string and a spread value.
     pub(crate) fn create(transaction: &mut Transaction<'_>, data: &Data<'_>) -> Option<Spread> {
         let mut rows = transaction.state().range(ELEMENTS, Included(FIRST_ELEMENT), Unbounded);

@@ -396,7 +396,6 @@ fn note_election_request(
     candidates: &[Candidate],
 ) {
     let before = set.clone();
-    // Members of an earlier version report no heartbeats.
     if let Some(heard) = candidates.iter().find(|heard| heard.id == id && set.replicas[&id].is_new) {
         note_position(set, heard, candidates);
     }

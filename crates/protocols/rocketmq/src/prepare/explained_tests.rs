@@ -1,8 +1,9 @@
 //! The record of decisions, its explanations and the typed view, on a state without members.
 
+use std::ops::Bound;
+
 use frontend::UnknownSubject;
 use frontend::view::{Page, Resource, Value};
-use state::Formats;
 
 use super::harness::Ensemble;
 use super::tests::{broker_down, elect, heard, register, replica_up};
@@ -10,8 +11,11 @@ use crate::command::{BrokerDown, CleanMetadata, Import, Kind, Register, Suspect,
 use crate::explain::explain;
 use crate::view::summary;
 
-fn recording(mut ensemble: Ensemble) -> Ensemble {
-    ensemble.state.write_as(Formats::Fifth);
+/// Deletes the records so far, as their eviction does.
+fn without_records(mut ensemble: Ensemble) -> Ensemble {
+    let mut transaction = ensemble.state.begin(0);
+    transaction.delete_range(crate::tables::SETS.decision_table(), Bound::Unbounded, Bound::Unbounded);
+    transaction.finish();
     ensemble
 }
 
@@ -34,7 +38,7 @@ impl Ensemble {
 
 #[test]
 fn each_change_of_the_master_is_recorded_once_with_its_evidence() {
-    let mut ensemble = recording(Ensemble::with_replicas());
+    let mut ensemble = without_records(Ensemble::with_replicas());
     assert_eq!(ensemble.problems(), [0; 4]);
     let cause = "its port refused".to_owned();
     let evidence = "3 probes".to_owned();
@@ -67,7 +71,7 @@ fn each_change_of_the_master_is_recorded_once_with_its_evidence() {
 
 #[test]
 fn missed_heartbeats_are_the_cause_also_if_a_replica_asks_first() {
-    let mut ensemble = recording(Ensemble::with_replicas());
+    let mut ensemble = without_records(Ensemble::with_replicas());
     ensemble.expire_lease(crate::tables::replica_lease(&ensemble.state, "b", 1).unwrap());
     assert_eq!(ensemble.records("broker/one")[0][1..], ["no heartbeat within the timeout", "timeout 10000 ms"]);
     ensemble.decide(elect(Some(2), false, vec![]));
@@ -78,13 +82,14 @@ fn missed_heartbeats_are_the_cause_also_if_a_replica_asks_first() {
 fn a_set_without_records_is_explained_by_its_row() {
     let mut ensemble = Ensemble::with_replicas();
     ensemble.decide(broker_down("one", vec![]));
+    let ensemble = without_records(ensemble);
     assert!(ensemble.records("b").is_empty());
     assert!(ensemble.why("b").starts_with("Broker set b has the master 2 (two) in epoch 2. Cause: a test."));
 }
 
 #[test]
 fn a_waiting_set_is_a_problem_and_its_explanation_has_the_next_step() {
-    let mut ensemble = recording(Ensemble::new());
+    let mut ensemble = Ensemble::new();
     for master_epoch in [5, 6] {
         let replicas = [(1, "one".to_owned())].into();
         ensemble.decide(Kind::Import(Import { set: "b".to_owned(), replicas, master_epoch, ..Import::default() }));
@@ -98,7 +103,7 @@ fn a_waiting_set_is_a_problem_and_its_explanation_has_the_next_step() {
 
 #[test]
 fn brokers_leave_the_routes_with_different_causes() {
-    let mut ensemble = recording(Ensemble::new());
+    let mut ensemble = Ensemble::new();
     for (id, address) in [(0, "one"), (1, "two"), (2, "three"), (3, "four")] {
         ensemble.decide(Kind::Register(register(id, address, 1, &["T", "U"])));
     }
@@ -124,7 +129,7 @@ fn brokers_leave_the_routes_with_different_causes() {
 
 #[test]
 fn unknown_and_invalid_subjects_are_refused() {
-    let ensemble = recording(Ensemble::with_replicas());
+    let ensemble = without_records(Ensemble::with_replicas());
     for subject in ["", "broker/", "b\0", &"b".repeat(2000)] {
         assert!(matches!(explain(&ensemble.state, subject), Err(UnknownSubject::Invalid)), "{subject:?}");
     }

@@ -22,7 +22,7 @@ mod tests;
 use bytes::Bytes;
 use node::{Context, Protocol, ProtocolId, Step};
 use prost::Message as _;
-use state::{LeaseId, MAX_ROW_BYTES, TableSpec, Transaction, Work};
+use state::{LeaseId, TableSpec, Transaction, Work};
 
 use crate::command::{self, Command, HEARTBEAT_TAGS, Kind, QUOTA_TAGS};
 use crate::error::code;
@@ -32,6 +32,9 @@ pub(crate) use controller::REPLICAS_MAX;
 use decisions::RemovalCause;
 pub(crate) use limits::Limits;
 pub(crate) use name_server::{defines_topics, is_new};
+
+/// The largest request. The rows that it writes can be larger, and stay far below [`state::MAX_ROW_BYTES`].
+const REQUEST_BYTES_MAX: usize = 8 << 20;
 
 /// The protocol's number. The log holds it, so it never changes, and no other protocol gets it.
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(9);
@@ -102,8 +105,8 @@ impl Protocol for RocketMq {
         Work::add((request.len() / DECODED_BYTES_PER_COST) as u64);
         let outcome = match Command::decode(request).map(|command| command.kind) {
             // All of a request may become one row.
-            _ if request.len() > MAX_ROW_BYTES / 2 => {
-                refused(format!("the request has {} bytes, the limit is {}", request.len(), MAX_ROW_BYTES / 2))
+            _ if request.len() > REQUEST_BYTES_MAX => {
+                refused(format!("the request has {} bytes, the limit is {REQUEST_BYTES_MAX}", request.len()))
             }
             Ok(Some(kind)) => decide_and_record(self.limits, context, transaction, kind, tables::decode(cursor)),
             _ => refused("the leader does not know this request: it runs another version".to_owned()),

@@ -371,7 +371,7 @@ fn a_row_has_a_limit() {
         assert_eq!(ensemble.code(apply(id, "10.0.0.1:10911;1")), code::SUCCESS);
     }
     assert_eq!(ensemble.code(apply(1025, "10.0.0.1:10911;1")), code::CONTROLLER_BROKER_ID_INVALID);
-    let value = "x".repeat(state::MAX_ROW_BYTES);
+    let value = "x".repeat(2 * super::REQUEST_BYTES_MAX);
     let large = UpdateKvConfig { namespace: "n".to_owned(), key: "k".to_owned(), value: Some(value) };
     assert_eq!(ensemble.code(Kind::UpdateKvConfig(large)), code::SYSTEM_ERROR);
 }

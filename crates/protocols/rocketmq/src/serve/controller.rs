@@ -152,7 +152,6 @@ fn heartbeat(client: &Client, view: &View, frame: &Frame) -> Result<Option<Reply
         return Ok(None);
     }
     let candidates = shared.heartbeats.candidates(view, &name);
-    // A leader of an earlier version knows no report, so the life of a replica never depends on one.
     let kind = if may_follow || !waits && lease.is_none() {
         Kind::ReplicaUp(ReplicaUp { set: name, id, address, timeout_milliseconds, candidates, objections })
     } else {

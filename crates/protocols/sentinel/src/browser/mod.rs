@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use frontend::BoxFuture;
 use frontend::view::browser::{
-    BrowseError, BrowseErrorKind, BrowseResult, Caller, Change, Collection, Entry, Input, Listing, Login, Preview,
-    Query, Row, Scan, Table, TaskRequest, TaskResult, newest_state, readable_state,
+    BrowseError, BrowseErrorKind, BrowseResult, Caller, Collection, Entry, Input, Listing, Login, Preview, Query, Row,
+    Scan, Table, TaskRequest, TaskResult, newest_state, readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Severity, Text};
 use node::{Handle, View};
@@ -92,31 +92,6 @@ impl Browser for SentinelBrowser {
     fn preview(&self, caller: &Caller, collection: &str, request: &TaskRequest) -> BrowseResult<Preview> {
         let topology = topology_of(&*self.admit(caller, collection)?, request)?;
         Ok(failover::preview(&topology, self.observations.of_set(request.name()).as_ref()))
-    }
-
-    /// The failover as the action of older releases. Its argument is the epoch that the user saw.
-    fn change<'a>(
-        &'a self,
-        caller: &'a Caller,
-        collection: &'a str,
-        change: Change,
-    ) -> BoxFuture<'a, BrowseResult<()>> {
-        Box::pin(async move {
-            self.admit(caller, collection)?;
-            let Change::Act { name, action, argument, .. } = change else {
-                return Err(BrowseError::unsupported("this change"));
-            };
-            if action != FAILOVER.name {
-                return Err(BrowseError::not_found("action"));
-            }
-            let request = TaskRequest { task: FAILOVER.name, names: vec![name], ..TaskRequest::default() };
-            let topology = topology_of(&*newest_state(&self.member).await?, &request)?;
-            if topology.epoch.to_string().as_bytes() != argument {
-                let message = format!("the set has the master {} by now", topology.master.address);
-                return Err(BrowseError::new(BrowseErrorKind::Conflict, message));
-            }
-            self.run(caller, collection, TaskRequest { token: failover::token(&topology), ..request }).await.map(drop)
-        })
     }
 
     fn run<'a>(

@@ -59,7 +59,7 @@ impl Controller {
         let since = |time: Duration| self.now().saturating_sub(time);
         let counted = match self.topology().failover.as_ref().map(|failover| (failover.phase(), failover.reason())) {
             // If no client writes either, the clients may be cut off like the members.
-            None if !self.options().has_old_members => Some(silence.min(since(self.health().written_at())))
+            None => Some(silence.min(since(self.health().written_at())))
                 .filter(|idle| *idle >= self.options().failover_timeout),
             Some((Phase::Pausing, _)) => Some(silence.saturating_sub(since(self.stage().began))),
             Some((Phase::Promoting, Reason::Silent)) => Some(silence),

@@ -76,10 +76,8 @@ impl Controller {
             return;
         }
 
-        // The choice is committed before any command is sent, so the next leader goes on with the same target. Members of
-        // an older version do not know the reason `Unwritable`.
-        let is_too_new = reason == Reason::Unwritable && self.options().has_old_members;
-        let mut failover = best.failover(if is_too_new { Reason::Silent } else { reason }, Phase::Promoting);
+        // The choice is committed before any command is sent, so the next leader goes on with the same target.
+        let mut failover = best.failover(reason, Phase::Promoting);
         failover.was_master_loading = reason == Reason::Restarted && self.is_master_loading();
         if self.topology().failover.as_ref() != Some(&failover) {
             let cause =

@@ -75,9 +75,6 @@ impl Controller {
         if draft.topology.held().next().is_none() {
             draft.topology.provisional = None;
         }
-        if self.options().has_old_members {
-            draft.topology.drop_health();
-        }
         if draft.topology != *self.topology() {
             self.commit(draft.topology, draft.records);
         }

@@ -27,8 +27,6 @@ pub(crate) struct Options {
     pub(crate) catch_up_timeout: Duration,
     /// A replica that is down for this time leaves the set.
     pub(crate) forget_after: Duration,
-    /// A member does not know the fields of the row that [`Topology::drop_health`] clears, nor [`super::Reason::Unwritable`].
-    pub(crate) has_old_members: bool,
 }
 
 impl Options {

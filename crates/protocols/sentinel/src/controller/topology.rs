@@ -7,9 +7,6 @@ use std::mem::replace;
 
 use prost::{Enumeration, Message};
 
-/// The peer protocol that brings the fields which [`Topology::drop_health`] clears.
-pub(crate) const HEALTH_VERSION: u16 = 9;
-
 /// The address of a server. The host is a name or an IP address without brackets, as it was given.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Message)]
 pub(crate) struct Address {
@@ -253,18 +250,6 @@ impl Topology {
     pub(super) fn note_replication_id(&mut self, id: &str) {
         if self.replication_id != id {
             self.previous_replication_id = replace(&mut self.replication_id, id.to_owned());
-        }
-    }
-
-    /// Clears the fields that members before [`HEALTH_VERSION`] do not know.
-    pub(super) fn drop_health(&mut self) {
-        self.outside_replicas.clear();
-        for server in once(&mut self.master).chain(&mut self.replicas) {
-            server.is_unlinked = false;
-            server.is_lagging = false;
-            server.has_late_clients = false;
-            server.has_unsaved_role = false;
-            server.has_missed_restart = false;
         }
     }
 

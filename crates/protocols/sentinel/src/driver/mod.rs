@@ -44,7 +44,7 @@ use self::liveness::Liveness;
 pub(crate) use self::missed_failovers::find_missed_failovers;
 pub(crate) use self::observations::{Observations, Observed, SetObservations};
 pub(crate) use self::settings::{DriverSettings, KEYS};
-use crate::controller::{HEALTH_VERSION, Options};
+use crate::controller::Options;
 use crate::serve::Shared;
 use crate::settings::{PROTOCOL_NAME, Settings};
 use crate::tables::{self, PROTOCOL, ReplicaSet, SETS};
@@ -70,8 +70,7 @@ struct Term {
 
 impl Term {
     fn options(&self, row: &ReplicaSet) -> Options {
-        let has_old_members = self.member.status().peer_version < HEALTH_VERSION;
-        Options { has_old_members, ..self.settings.controller_options(&row.options) }
+        self.settings.controller_options(&row.options)
     }
 }
 

@@ -20,7 +20,7 @@ use super::observations::Entry;
 use super::witness::subject;
 use super::{RETRY_PAUSE, Term};
 use crate::command::Kind;
-use crate::controller::{Action, Address, Change, Command, Controller, Input, Options, Reply, Topology};
+use crate::controller::{Action, Address, Change, Command, Controller, Input, Reply, Topology};
 use crate::tables::{self, PROTOCOL, ReplicaSet};
 
 /// The inputs that wait for the controller. Senders of further ones wait too.
@@ -32,7 +32,6 @@ struct SetDriver {
     term: Term,
     name: Vec<u8>,
     row: ReplicaSet,
-    options: Options,
     access: Arc<Access>,
     controller: Controller,
     /// The controller's time zero, and its next tick.
@@ -67,7 +66,6 @@ pub(super) async fn run(mut term: Term, name: Vec<u8>, row: ReplicaSet, changed:
         term,
         name,
         row,
-        options,
         began,
         wake_at: began,
         inputs,
@@ -84,10 +82,6 @@ impl SetDriver {
     async fn run(mut self, mut queue: Receiver<Input>, changed: &Notify) {
         self.read_row();
         loop {
-            // The end of an upgrade does not change this row.
-            if self.options != self.term.options(&self.row) {
-                self.read_row();
-            }
             // Replies come before the timer: after a stall of this member, they show that the servers were not silent.
             tokio::select! {
                 biased;
@@ -108,14 +102,13 @@ impl SetDriver {
         let row = tables::replica_set(&self.term.member.view(), &self.name);
         let Some(row) = row.filter(|row| row.topology.id == self.row.topology.id) else { return };
         let options = self.term.options(&row);
-        if row == self.row && options == self.options {
+        if row == self.row {
             return;
         }
         let input = Input::Row(Box::new(row.topology.clone()), options);
         self.access = Arc::new(Access::of(&row.options));
         self.term.dialer.follow(&row.topology);
         self.row = row;
-        self.options = options;
         self.step(input);
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol as _, Step};
 use resp::Value;
-use state::{Formats, State};
+use state::State;
 
 use super::Sentinel;
 use crate::command::{Kind, Monitor, Set};
@@ -37,9 +37,8 @@ pub(crate) fn server(port: u16) -> Server {
 
 impl Ensemble {
     pub(crate) fn new() -> Ensemble {
-        let mut state = State::new(&SPECS);
+        let state = State::new(&SPECS);
         let protocol = Sentinel::default();
-        state.write_as(Formats::Fifth);
         Ensemble { state, protocol, term: 1, unix_milliseconds: 0, events: Vec::new(), steps: Vec::new(), random: 0 }
     }
 

@@ -18,7 +18,7 @@ use frontend::Decision;
 use node::{Context, Protocol, ProtocolId, Step};
 use prost::Message as _;
 use resp::Value;
-use state::{Formats, LeaseId, TableSpec, Transaction};
+use state::{LeaseId, TableSpec, Transaction};
 
 use crate::command::{self, CHANGE_TAG, Command, Kind, QUOTA_TAGS};
 use crate::tables::{self, DECISIONS, EVENTS, Events, LAST_EVENTS, PROTOCOL, ReplicaSet, SERVERS, SETS, SPECS};
@@ -105,7 +105,7 @@ impl Sentinel {
         if request.len() > REQUEST_BYTES_MAX {
             let bytes = request.len();
             let error = format!("ERR the request has {bytes} bytes: the limit is {REQUEST_BYTES_MAX}");
-            return Step::Done(writer.reply(&Value::over_fixed_limit(error)));
+            return Step::Done(Value::over_fixed_limit(error).to_reply());
         }
         let Ok(Command { kind: Some(kind), name }) = Command::decode(request) else {
             return Step::Done(
@@ -121,7 +121,7 @@ impl Sentinel {
             Kind::Keep(server) => sets::keep(writer, &name, &server),
             Kind::Change(change) => sets::change(writer, &name, *change),
         };
-        Step::Done(writer.reply(&decided.err().unwrap_or_else(Value::ok)))
+        Step::Done(decided.err().unwrap_or_else(Value::ok).to_reply())
     }
 }
 
@@ -133,10 +133,6 @@ struct Writer<'a, 'state> {
 }
 
 impl Writer<'_, '_> {
-    fn reply(&self, reply: &Value) -> Bytes {
-        reply.to_reply(self.transaction.state().formats() >= Formats::Seventh)
-    }
-
     /// Replaces the row `before` by `after`. `None` stands for no row.
     fn store(&mut self, name: &str, before: Option<&ReplicaSet>, after: Option<ReplicaSet>) {
         let keys = |set: Option<&ReplicaSet>| -> BTreeSet<Vec<u8>> {

@@ -125,7 +125,7 @@ pub(super) fn remove(writer: &mut Writer<'_, '_>, name: &[u8]) -> Decided {
 pub(super) fn reset(writer: &mut Writer<'_, '_>, pattern: &[u8], cursor: &[u8]) -> Step {
     if pattern.len() > NAME_BYTES_MAX {
         let error = format!("ERR the pattern has {} bytes: the limit is {NAME_BYTES_MAX}", pattern.len());
-        return Step::Done(writer.reply(&Value::over_fixed_limit(error)));
+        return Step::Done(Value::over_fixed_limit(error).to_reply());
     }
     let resumed = cursor.split_first_chunk().map(|(count, last)| (i64::from_be_bytes(*count), last.to_vec()));
     let (mut count, mut last) = resumed.unwrap_or_default();

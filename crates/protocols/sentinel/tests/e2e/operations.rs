@@ -1,7 +1,7 @@
 //! The view, the metrics, `conclave why`, the console's browser, and the sets of a translated file.
 
 use conclave_sentinel::FRONT_END;
-use frontend::view::browser::{BrowseErrorKind, Caller, Change, Query, Search, TaskRequest};
+use frontend::view::browser::{BrowseErrorKind, Caller, Query, Search, TaskRequest};
 use frontend::view::{Severity, Value};
 use frontend::{CommandAction, MetricsPage, UnknownSubject};
 use settings::translation::ClientPort;
@@ -101,9 +101,6 @@ async fn the_console_starts_one_failover_and_neither_shows_nor_searches_a_passwo
     assert_eq!(act().await, Err(BrowseErrorKind::Conflict));
     member.switch("m").await;
     assert_eq!(act().await, Err(BrowseErrorKind::Conflict));
-    let epoch = first.token.split(|byte| *byte == b' ').next().unwrap().to_vec();
-    let old = Change::Act { name: b"m".to_vec(), action: "failover".to_owned(), argument: epoch, inputs: Vec::new() };
-    assert!(browser.change(&caller, "sets", old).await.unwrap_err().message.contains("by now"));
     member.stop().await;
 }
 

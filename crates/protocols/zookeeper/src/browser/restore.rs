@@ -157,8 +157,7 @@ pub(super) async fn write(shared: &Shared, caller: &Caller, items: &[Saved]) -> 
             "CREATE on each restored parent, WRITE on an overwritten node, and ADMIN if its ACL changes",
         ))
     } else if is(Code::Unimplemented) {
-        let message =
-            "the leader cannot restore these nodes: upgrade it, or set zookeeper.extended_types for nodes with a TTL";
+        let message = "cannot restore these nodes: set zookeeper.extended_types for nodes with a TTL";
         Err(BrowseError::new(BrowseErrorKind::Invalid, message))
     } else {
         // A missing or ephemeral parent is a client's newer write too.

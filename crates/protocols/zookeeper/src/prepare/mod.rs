@@ -107,7 +107,7 @@ impl ZooKeeper {
             }
             Command::Operate { binding, opcode, identities, body } => {
                 session::check_binding(Tree(transaction.state()), binding)?;
-                if body.len() + ROW_GROWTH_BYTES > transaction.state().max_row_bytes() {
+                if body.len() + ROW_GROWTH_BYTES > state::MAX_ROW_BYTES {
                     return Err(Code::BadArguments);
                 }
                 if opcode == RESTORE {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use frontend::Decision;
 use node::Context;
-use state::{Formats, LeaseId, Transaction};
+use state::{LeaseId, Transaction};
 
 use super::PROTOCOL;
 use super::change::{put_built_in, remove_siblings};
@@ -160,12 +160,10 @@ fn put_session(transaction: &mut Transaction<'_>, id: LeaseId, session: Session)
     AttachedSession { binding, timeout_milliseconds, password }
 }
 
-/// Notes the connection for `conclave why`, once every possible leader deletes that row with its session.
+/// Notes the connection for `conclave why`.
 fn put_owner(context: &Context, transaction: &mut Transaction<'_>, id: LeaseId, client: Option<SocketAddr>) {
-    if transaction.state().formats() >= Formats::Fifth {
-        let owner = SessionOwner { member: node::id_of(context.origin), client };
-        transaction.put(SESSIONS, &owner_key(id), &owner.encode(), LeaseId::NONE);
-    }
+    let owner = SessionOwner { member: node::id_of(context.origin), client };
+    transaction.put(SESSIONS, &owner_key(id), &owner.encode(), LeaseId::NONE);
 }
 
 /// The nodes that the real server has from the beginning. They come with the first session, since without one

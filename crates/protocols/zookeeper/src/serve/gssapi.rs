@@ -147,7 +147,6 @@ async fn admit(shared: &Shared, stamp: Stamp, now: Duration, is_read_only: bool)
     let recorded =
         shared.handle.submit(PROTOCOL, StreamId::NONE, Command::RecordLogin { stamp, expired, capacity }.encode());
     let reply = tokio::time::timeout(shared.options.receive_timeout, recorded).await??;
-    // A leader of an older release answers `MarshallingError`, and logins must go on under it.
     let is_replay = CommandReply::decode(&reply.bytes)?.code == Code::AuthFailed.number();
     Ok(if is_replay { Err(Cause::Replay) } else { Ok(()) })
 }

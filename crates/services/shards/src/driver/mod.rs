@@ -213,7 +213,7 @@ impl Groups {
             if let Some(accepted) = store::get(&view, &name, Key::Accepted).filter(|_| !self.names.contains(&name)) {
                 self.start(&view, &name);
                 if self.names.contains(&name) && self.term.reserve(&name, accepted.value()).is_ok() {
-                    let workers = store::stored_status(&view, &name).map_or(0, |status| status.counts.workers);
+                    let workers = store::status(&view, &name).map_or(0, |status| status.counts.workers);
                     let replicas = lock(&self.term.budget).replicas_of(&name);
                     self.term.record(&name, Some(replicas), workers.min(self.term.driver.settings.workers as u64));
                 }

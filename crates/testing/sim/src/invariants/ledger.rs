@@ -168,7 +168,6 @@ impl Ledger {
     fn put(&mut self, index: Index, delta: &[u8], entry_effects: &mut Vec<EntryEffect>) -> Verdict {
         const NAME: Invariant = Invariant::CommittedEntriesApply;
         let before = self.reference.revision();
-        let has_separate_histories = self.reference.has_separate_histories();
         must(self.reference.apply(delta), NAME, || format!("entry {index}"))?;
         let revision = self.reference.revision();
         ensure(revision <= before + 1, Invariant::RevisionsHaveNoGap, || {
@@ -194,9 +193,9 @@ impl Ledger {
                 }
                 Edit::Revoke { lease } => entry_effects.push(EntryEffect::Ended(lease.0)),
                 Edit::Compact { .. } => {
-                    ensure(!has_separate_histories, Invariant::OnlyRequestedChangesAreApplied, || {
-                        format!("entry {index} compacts all protocols, although each has its own compaction point")
-                    })?;
+                    let text =
+                        format!("entry {index} compacts all protocols, although each has its own compaction point");
+                    return Err(violation(Invariant::OnlyRequestedChangesAreApplied, text));
                 }
                 _ => {}
             }

@@ -1,7 +1,6 @@
 //! The last phase of a run. All faults end, and the ensemble must recover and serve within a bounded time. Then the
 //! clients' history is checked as a whole.
 
-use member::release::NEWEST_VERSION;
 use node::{Event, NodeId};
 use raft::LogId;
 
@@ -319,8 +318,7 @@ impl World {
     /// Otherwise all connections would time out together, which would look like a crash.
     fn check_stalled_links(&mut self) -> Verdict {
         let mut others: Vec<NodeId> = self.observer.ledger().membership().all_voters().into_iter().collect();
-        let is_upgraded = others.iter().all(|id| self.hosts[id].peer_version == NEWEST_VERSION);
-        let is_wanted = is_upgraded && others.len() > 2 && self.plan.faults.contains(&Fault::NoEntries);
+        let is_wanted = others.len() > 2 && self.plan.faults.contains(&Fault::NoEntries);
         let Some(leader) = self.hosts.leader(&self.observer).filter(|_| is_wanted) else { return Ok(()) };
         others.retain(|id| *id != leader);
         let first = others[0];

@@ -3,13 +3,14 @@
 //! A *turn* is one iteration of the event loop: the member takes all queued events, and returns effects. The effects
 //! are checked and then executed in the same order as in the real `node` crate.
 
-use member::release::{FIRST_VERSION, NEWEST_VERSION};
+use member::release::NEWEST_VERSION;
 use member::roster::Roster;
 use node::{Batch, DiaryKind, Event, Limits, Member, MemberEffects, MemberOptions, NodeId};
 use raft::{Index, Raft};
 
 use super::World;
 use super::action::Action;
+use super::hosts::NEXT_VERSION;
 use super::hosts::{DOWNTIME, Process};
 use super::waiter::Waiter;
 use crate::clock::{MILLISECOND, SECOND};
@@ -196,9 +197,9 @@ impl World {
         let unacknowledged = host.disk.take_unacknowledged();
         let Found { restored, consensus: found, state, findings } = recovered;
         let seed = host.rng.next();
-        // While the ensemble is at the first feature level, its members run programs of any version.
-        let is_first = Roster::of(self.observer.ledger().membership()).level.version == FIRST_VERSION;
-        host.peer_version = if is_first && host.rng.percent(30) { FIRST_VERSION } else { NEWEST_VERSION };
+        // While the ensemble has not finished its upgrade, its members run programs of either version.
+        let may_go_back = Roster::of(self.observer.ledger().membership()).level.version < NEXT_VERSION;
+        host.peer_version = if may_go_back && host.rng.percent(30) { NEWEST_VERSION } else { NEXT_VERSION };
         let mut options = MemberOptions { peer_version: host.peer_version, ..host.options.of_member(false) };
         let restore = |options: &MemberOptions| {
             let protocols = self.protocols.clone();
@@ -209,11 +210,11 @@ impl World {
         if member.check_release().is_err() {
             // The member's log has a higher feature level, so the older program refuses to start.
             self.recorder.coverage().count("older versions refused at their start");
-            host.peer_version = NEWEST_VERSION;
-            options.peer_version = NEWEST_VERSION;
+            host.peer_version = NEXT_VERSION;
+            options.peer_version = NEXT_VERSION;
             member = restore(&options);
         }
-        self.recorder.coverage().count_if(host.peer_version == FIRST_VERSION, "starts of the first version");
+        self.recorder.coverage().count_if(host.peer_version == NEWEST_VERSION, "starts of the older version");
         let published = member.published();
         let description = format!("starts: {}, log {} to {}", found.ballot, found.base.last, found.last());
         self.recorder.coverage().count_if(found.loaded.is_some(), "starts from a snapshot");
@@ -263,7 +264,7 @@ impl World {
     /// Kills the program that is too old for the cluster's feature level. The restart installs a newer program.
     pub(super) fn upgrade_old_program(&mut self, pair: Pair) {
         self.recorder.coverage().count("older versions refused by others");
-        let is_old = |id: &NodeId| self.hosts[id].peer_version == FIRST_VERSION;
+        let is_old = |id: &NodeId| self.hosts[id].peer_version == NEWEST_VERSION;
         if let Some(old) = [pair.0, pair.1].into_iter().find(is_old) {
             let away = self.scheduler.rng().between(DOWNTIME.0, DOWNTIME.1);
             self.die(old, Death::Killed, away);

@@ -21,7 +21,6 @@ use crate::member::common::environment::Environment;
 use crate::member::common::event::Published;
 use crate::member::leases::ages::{LeaseAges, leases_in};
 use crate::member::peers::Connections;
-use crate::release::FeatureLevel;
 use crate::{Batch, DiaryKind, Members, Now};
 
 /// The committed state, and the work that prepares its next entries.
@@ -206,12 +205,8 @@ impl StateMachine {
     }
 
     /// The state that is committed and applied here.
-    pub(super) fn published(&self, level: &FeatureLevel, term: Term, members: Arc<Members>) -> Published {
-        // Backups are written from the published state, so it needs the level's formats and tables on a follower too.
-        let mut state = self.state.clone();
-        state.write_as(level.formats());
-        state.enable_tables(|table| level.tables.contains(&table));
-        Published { state, index: self.applied.0, term: term.0, members }
+    pub(super) fn published(&self, term: Term, members: Arc<Members>) -> Published {
+        Published { state: self.state.clone(), index: self.applied.0, term: term.0, members }
     }
 
     /// See [`Publication::take_changed`].

@@ -81,12 +81,7 @@ impl Backlog {
         self.add(&request).push_front(request.source(), request);
     }
 
-    /// Removes the next request of a protocol that may decide now, according to `is_open(protocol, is_urgent)`.
-    pub(in crate::member) fn pop(&mut self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<Next> {
-        self.pop_of(self.next_protocol(is_open)?)
-    }
-
-    /// The protocol of the request that [`Backlog::pop`] would give.
+    /// The protocol whose turn it is, among those that may decide now according to `is_open(protocol, is_urgent)`.
     pub(in crate::member) fn next_protocol(&self, is_open: impl Fn(ProtocolId, bool) -> bool) -> Option<ProtocolId> {
         let ready = self.queues.iter().filter(|queue| queue.is_ready(&is_open));
         ready.min_by_key(|queue| queue.served).map(|queue| queue.protocol)
@@ -206,7 +201,7 @@ mod tests {
     /// Drains the backlog, and returns the numbers of the requests. A refused request's number is negated.
     fn rest(backlog: &mut Backlog) -> Vec<i64> {
         let mut rest = Vec::new();
-        while let Some(next) = backlog.pop(|_, _| true) {
+        while let Some(next) = backlog.next_protocol(|_, _| true).and_then(|protocol| backlog.pop_of(protocol)) {
             rest.push(match next {
                 Next::Decide(request) => request.requester.number.cast_signed(),
                 Next::Refuse(requester) => -requester.number.cast_signed(),

@@ -11,7 +11,6 @@ use raft::{Envelope, Index, Input, LogId, Message, NodeId, Raft, Recovered, Soft
 
 use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
-use crate::release::{FeatureLevel, REPAIR_VERSION};
 use crate::{Batch, DataLoss, DiaryKind, PeerMessage, RepairMessage};
 
 /// The number of terms whose first entry a member remembers.
@@ -66,17 +65,11 @@ impl CommitGuard {
     }
 
     /// Records an applied entry as committed.
-    pub(super) fn note_commit(
-        &mut self,
-        environment: &mut Environment,
-        soft_state: &SoftState,
-        id: LogId,
-        level: &FeatureLevel,
-    ) {
+    pub(super) fn note_commit(&mut self, environment: &mut Environment, soft_state: &SoftState, id: LogId) {
         self.note_term_start(id);
         if id.term == soft_state.term && id > self.committed {
             self.committed = id;
-            environment.effects.committed = Some(id).filter(|_| level.version >= REPAIR_VERSION);
+            environment.effects.committed = Some(id);
         }
     }
 
@@ -145,7 +138,7 @@ impl CommitGuard {
 
     /// Sends the term starts, so that the peer can check for a conflict before it installs this member's snapshot.
     pub(super) fn send_term_starts(&self, environment: &mut Environment, connections: &Connections, to: NodeId) {
-        if connections.speaks_repair(environment, to) {
+        if connections.is_connected(to) {
             let starts = self.term_starts.clone();
             environment.effects.send.push((to, PeerMessage::Repair(RepairMessage::TermStarts(starts))));
         }

@@ -3,12 +3,10 @@
 //! Invariant: **the memory of the log does not depend on how far another member is behind.** Each member evicts by
 //! itself. `raft::fetch` has the rules that make this safe.
 
-use raft::{Index, Input, NodeId, Raft};
+use raft::{Index, Input, Raft};
 
 use crate::member::common::environment::Environment;
-use crate::member::peers::Connections;
-use crate::release::HELD_VERSION;
-use crate::{Batch, Limits, PeerMessage};
+use crate::{Batch, Limits};
 
 /// A short lag may keep this multiple of `Limits::log_memory_bytes` in memory, so that a busy ensemble reads no disk.
 const LAG_FACTOR: usize = 8;
@@ -41,22 +39,4 @@ pub(super) fn is_disk_behind(environment: &Environment, raft: &Raft<Batch>) -> b
     let unwritten = raft.entries_after(raft.durable_to()).take_while(|(index, _)| *index <= raft.applied());
 
     raft.held_weight() >= most && unwritten.map(|(_, entry)| entry.weight()).sum::<usize>() >= most
-}
-
-/// Announces the index up to which all disks hold the log. Members of older releases cannot read entries back from
-/// disk, so they evict only up to that index.
-pub(super) fn announce_held(
-    environment: &mut Environment,
-    raft: &Raft<Batch>,
-    connections: &Connections,
-    announced: &mut Index,
-) {
-    let index = raft.held_by_all().unwrap_or(Index::ZERO).min(raft.held_from());
-    if index <= *announced {
-        return;
-    }
-    *announced = index;
-    let understands = |peer: &NodeId| connections.of(*peer).is_some_and(|release| release.newest >= HELD_VERSION);
-    let others = connections.connected().iter().copied().filter(understands);
-    environment.effects.send.extend(others.map(|peer| (peer, PeerMessage::Held { index: index.0 })));
 }

@@ -16,12 +16,11 @@ use raft::{
 use self::confirmation::Confirmation;
 use self::conflict::{CommitGuard, Conflict};
 use self::durability_gate::DurabilityGate;
-use self::log_memory::{announce_held, is_disk_behind, trim_log_memory, window_bytes};
+use self::log_memory::{is_disk_behind, trim_log_memory, window_bytes};
 use self::stalls::Stalls;
 use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::peers::Connections;
-use crate::release::FeatureLevel;
 use crate::{Batch, DataLoss, DiaryKind, MemberOptions, Now, PeerMessage};
 
 /// The Raft instance of a member. Other rooms read it, and change it only through inputs.
@@ -37,8 +36,6 @@ pub(super) struct Consensus {
     stalls: Stalls,
     confirmation: Confirmation,
     guard: CommitGuard,
-    /// The highest index that this leader has announced as durable on all members.
-    announced_held: Index,
 }
 
 impl Consensus {
@@ -68,7 +65,6 @@ impl Consensus {
             stalls: Stalls::default(),
             confirmation: Confirmation::default(),
             guard,
-            announced_held: Index::ZERO,
         }
     }
 
@@ -229,8 +225,8 @@ impl Consensus {
     }
 
     /// See [`CommitGuard::note_commit`].
-    pub(super) fn note_commit(&mut self, environment: &mut Environment, id: LogId, level: &FeatureLevel) {
-        self.guard.note_commit(environment, &self.soft_state, id, level);
+    pub(super) fn note_commit(&mut self, environment: &mut Environment, id: LogId) {
+        self.guard.note_commit(environment, &self.soft_state, id);
     }
 
     /// See [`CommitGuard::conflicts_with`].
@@ -271,11 +267,6 @@ impl Consensus {
     /// See [`is_disk_behind`].
     pub(super) fn is_disk_behind(&self, environment: &Environment) -> bool {
         is_disk_behind(environment, &self.raft)
-    }
-
-    /// See [`announce_held`].
-    pub(super) fn announce_held(&mut self, environment: &mut Environment, connections: &Connections) {
-        announce_held(environment, &self.raft, connections, &mut self.announced_held);
     }
 
     #[cfg(test)]

@@ -99,7 +99,7 @@ impl Member {
             Event::CorruptionGone { file } => self.storage.scrub.corruption_gone(environment, &file),
             Event::Scrubbed { files, bytes } => self.storage.scrub.scrubbed(environment, now, files, bytes),
             Event::DiskMeasured(usage) => {
-                self.storage.disks.disk_measured(environment, connections, machine, &self.cluster.state, usage);
+                self.storage.disks.disk_measured(environment, connections, machine, usage);
             }
             Event::MemoryShort => machine.memory_short(environment, now),
             Event::DiskShort(shortage) => {
@@ -164,7 +164,6 @@ impl Member {
                 self.repair.log.handle_repair(environment, consensus, connections, from, message, snapshot);
             }
             PeerMessage::WantState { above } => self.state_wanted(from, Index(above)),
-            // Only older releases need this message.
             PeerMessage::Held { .. } => {}
             PeerMessage::Announce { after, delta } => {
                 machine.take_announcement(environment, connections, now, from, after, delta);
@@ -212,12 +211,7 @@ impl Member {
                     Request::new(requester, protocol, client, stream, request, now.monotonic()),
                 );
             }
-            _ => send_response(
-                &mut self.environment,
-                &self.connections,
-                requester,
-                LeaderResponse::Declined(Decline::NotLeader),
-            ),
+            _ => send_response(&mut self.environment, requester, LeaderResponse::Declined(Decline::NotLeader)),
         }
     }
 
@@ -296,7 +290,6 @@ impl Member {
         }
         self.repair.state.ask_for_state(&mut self.environment, &self.consensus, &self.connections, &self.machine, now);
         self.check_disk_space(now);
-        self.consensus.announce_held(&mut self.environment, &self.connections);
         self.cluster.bootstrap.check_bootstrap(
             &mut self.environment,
             &self.consensus,
@@ -385,8 +378,8 @@ impl Member {
 
     /// Takes the next step for a member that asks to join, if this member leads.
     fn join(&mut self, now: Now, tag: RequestTag, request: &JoinRequest) {
-        let Member { environment, consensus, connections, cluster, .. } = self;
-        let answer = cluster.handle_join(environment, consensus, connections, now, request, self.leader.is_active());
+        let Member { environment, consensus, cluster, .. } = self;
+        let answer = cluster.handle_join(environment, consensus, now, request, self.leader.is_active());
         self.requests.forwarder.respond_locally(tag, Answer::Join(Box::new(answer)));
     }
 

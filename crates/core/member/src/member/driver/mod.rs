@@ -36,7 +36,7 @@ use crate::member::leader::Leader;
 use crate::member::leader::active::LeaderState;
 use crate::member::leases::ages::LeaseAges;
 use crate::member::membership::Cluster;
-use crate::member::membership::levels::{awaits_tables, check_release, final_level};
+use crate::member::membership::levels::check_release;
 use crate::member::peers::Connections;
 use crate::member::repair::Repair;
 use crate::member::reports::Reports;
@@ -88,13 +88,14 @@ impl Member {
         let first_number = random.next();
         let connections = Connections::new(Release::own(&protocols, options.peer_version));
         let environment = Environment::new(options, Protocols::new(protocols), consensus.raft().last(), now);
+        let cluster = Cluster::restore(consensus.raft(), connections.own(), &environment.options.limits, now);
         Member {
             random,
             upkeep_at: now.monotonic(),
             connections,
             lease_ages: LeaseAges::new(&environment.protocols),
             machine: StateMachine::new(state, consensus.raft().applied()),
-            cluster: Cluster::restore(consensus.raft(), &environment.options.limits, now),
+            cluster,
             consensus,
             storage,
             progress: Progress::default(),
@@ -176,8 +177,7 @@ impl Member {
             name: environment.diary.name(environment.options.id),
             ensemble: environment.options.ensemble.clone(),
             peer_version: cluster.state.level().version,
-            awaits_tables: awaits_tables(connections, &cluster.state),
-            upgrade_waits: final_level(environment, consensus, connections, &cluster.state).err(),
+            upgrade: cluster.upgrade.stage(environment, consensus, connections, &cluster.state),
             role: role_of(consensus.soft_state().role),
             term: consensus.soft_state().term.0,
             leader,
@@ -221,11 +221,7 @@ impl Member {
     /// The state that is committed and applied here.
     #[must_use]
     pub fn published(&self) -> Published {
-        self.machine.published(
-            self.cluster.state.level(),
-            self.consensus.soft_state().term,
-            self.cluster.state.members(),
-        )
+        self.machine.published(self.consensus.soft_state().term, self.cluster.state.members())
     }
 
     /// The peers to which this member should connect. A peer is listed as removed only after the commit: the newest
@@ -294,7 +290,7 @@ impl Member {
 
     /// Delivers responses of this leader.
     fn respond_from(&mut self, now: Now, responses: impl IntoIterator<Item = Response>) {
-        let Member { environment, consensus, connections, machine, .. } = self;
-        self.requests.respond_from(environment, consensus, connections, machine, now, responses);
+        let Member { environment, consensus, machine, .. } = self;
+        self.requests.respond_from(environment, consensus, machine, now, responses);
     }
 }

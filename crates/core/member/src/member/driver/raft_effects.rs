@@ -28,7 +28,7 @@ impl Member {
                 self.environment.effects.applied.push((committed.index.0, entry));
             }
             self.cluster.changes.settled_by(&self.consensus, &committed);
-            self.consensus.note_commit(&mut self.environment, id, self.cluster.state.level());
+            self.consensus.note_commit(&mut self.environment, id);
         }
         self.start_leading(now);
         for (tag, index) in effects.reads {
@@ -100,7 +100,6 @@ impl Member {
         if lost_leadership {
             self.cluster.leadership_ended();
             let mut responses = self.leader.end_warm_up();
-            responses.extend(self.cluster.upgrade.leadership_ended().decline_all());
             responses.extend(self.leader.resign(&mut self.environment));
             self.respond_from(now, responses);
         }
@@ -151,18 +150,17 @@ impl Member {
     /// Adopts the membership of an applied entry or of an installed snapshot.
     pub(super) fn membership_applied(&mut self, now: Now, membership: &Membership) {
         self.cluster.state.membership_applied(&mut self.environment, &self.connections, now, membership);
-        self.connections.retain_absent(self.consensus.raft().membership());
     }
 
     /// Activates an elected member as leader. A member under repair transfers the leadership instead.
     pub(super) fn start_leading(&mut self, now: Now) {
-        let Member { environment, consensus, machine, cluster, .. } = self;
+        let Member { environment, consensus, machine, .. } = self;
         if consensus.soft_state().role != Role::Leader || self.leader.is_active() {
             return;
         }
         if self.repair.state.is_under_way() {
             return self.repair.state.transfer_leadership(environment, consensus);
         }
-        self.leader.start(environment, consensus, machine, &mut self.lease_ages, &cluster.state, now);
+        self.leader.start(environment, consensus, machine, &mut self.lease_ages, now);
     }
 }

@@ -6,7 +6,6 @@ use crate::member::common::request::{Request, Requester};
 use crate::member::leader::Leader;
 use crate::member::leader::active::LeaderState;
 use crate::member::leader::context::DecisionContext;
-use crate::member::membership::upgrade::Admission;
 use crate::member::reports::name_unknown_protocols;
 use crate::message::LeaderRequest;
 use crate::{Batch, MembershipChange, Now, Reason};
@@ -48,7 +47,6 @@ impl Member {
             &mut self.environment,
             &mut self.consensus,
             &self.machine,
-            &self.cluster.state,
             now,
             self.repair.state.is_under_way(),
         );
@@ -133,14 +131,7 @@ impl Member {
                 );
             }
         } else {
-            self.requests.forward(
-                &mut self.environment,
-                &self.consensus,
-                &self.connections,
-                &self.machine,
-                now,
-                leader,
-            );
+            self.requests.forward(&mut self.environment, &self.consensus, &self.connections, leader);
         }
     }
 
@@ -158,13 +149,7 @@ impl Member {
         match leader_request {
             LeaderRequest::Decide { protocol, client, stream, request } => {
                 let request = Request::new(requester, protocol, client, stream, request, now.monotonic());
-                let request = Request { is_urgent, ..request };
-                let admission = cluster.upgrade.admit(environment, consensus, connections, &cluster.state, request);
-                match admission {
-                    Admission::Now(request) => leading.request(request, timeout),
-                    Admission::Queued => {}
-                    Admission::Declined(response) => self.respond_from(now, [response]),
-                }
+                leading.request(Request { is_urgent, ..request }, timeout);
             }
             LeaderRequest::Barrier => leading.request_read(requester),
             LeaderRequest::Lease { lease, renew } => {
@@ -181,15 +166,8 @@ impl Member {
     }
 
     fn change_members(&mut self, now: Now, requester: Requester, change: MembershipChange) {
-        let Member { environment, consensus, connections, cluster, .. } = self;
-        let refusal = cluster.changes.change_members(
-            environment,
-            consensus,
-            connections,
-            &cluster.state,
-            now,
-            (requester, change),
-        );
+        let Member { environment, consensus, cluster, .. } = self;
+        let refusal = cluster.changes.change_members(environment, consensus, &cluster.state, now, (requester, change));
         self.respond_from(now, refusal);
     }
 
@@ -221,12 +199,11 @@ impl Member {
         while let Some((requester, change)) = self.cluster.changes.next_waiting(&self.consensus, &self.cluster.state) {
             self.change_members(now, requester, change);
         }
-        self.check_level(now);
         let Some(leading) = self.leader.active_mut() else { return };
+        self.cluster.check_level(&self.environment, &mut self.consensus, &self.connections, now);
         leading.throttle(self.consensus.is_disk_behind(&self.environment) || self.storage.holds_writes_back());
-        // The first requests of a new ensemble wait for its feature level. Before that, protocols cannot record their
-        // decisions in their decision tables.
-        let may_decide = self.cluster.state.ensemble_id() != 0;
+        // The first requests of a new ensemble wait for its ID, and those of an old one for the base level.
+        let may_decide = self.cluster.state.ensemble_id() != 0 && self.cluster.state.has_base_level();
         for round in 0.. {
             // Raft accepts no proposal during a leadership transfer, so the requests stay in the backlog, in order.
             if may_decide && self.consensus.may_propose() {
@@ -245,32 +222,10 @@ impl Member {
         self.respond_from(now, declined);
     }
 
-    /// Releases the requests that waited for a higher feature level, and raises the level if that is due.
-    fn check_level(&mut self, now: Now) {
-        let Some(leading) = self.leader.active_mut() else { return };
-        let enqueue = |request| leading.request(request, self.environment.request_timeout());
-        let declined = self.cluster.upgrade.release_waiting(
-            &self.environment,
-            &self.consensus,
-            &self.connections,
-            &self.cluster.state,
-            enqueue,
-        );
-        self.respond_from(now, declined);
-        self.cluster.upgrade.check_level(
-            &self.environment,
-            &mut self.consensus,
-            &self.connections,
-            &self.cluster.state,
-            &self.cluster.changes,
-            now,
-        );
-    }
-
-    /// Lets the active leader make decisions, if Raft accepts proposals.
+    /// Lets the active leader make decisions, if Raft accepts proposals and all members can read them.
     fn with_context(&mut self, now: Now, work: impl FnOnce(&mut Leader, &mut DecisionContext<'_>)) {
         let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
-        if !consensus.may_propose() {
+        if !consensus.may_propose() || !cluster.state.has_base_level() {
             return;
         }
         let low_space = storage.space.low_space(environment, consensus, connections);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use raft::{Envelope, FlowStatus, Index, Input, Lane, Message, NodeId, PeerStatus, Role};
 
 use super::disk_wait::DiskWait;
-use super::timeouts::{LONG_STALL, exchanges_progress, long_stall_timeout, stall_timeout};
+use super::timeouts::{LONG_STALL, long_stall_timeout, stall_timeout};
 use crate::clock::{Awake, Duration};
 use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
@@ -251,14 +251,9 @@ impl LeaderProgress {
         let Some(leading) = raft_status.leading else { return };
         self.replication.followers.retain(|id, _| leading.peers.contains_key(id));
         for (&id, peer) in &leading.peers {
-            let sends_pings = exchanges_progress(environment, connections, id);
             let follower = self.replication.followers.entry(id).or_insert_with(|| Follower::new(awake));
             follower.observe(peer, raft_status.last.index, awake, timeout);
-            if !sends_pings && connections.is_connected(id) {
-                // An older release cannot report that it is only slow.
-                follower.moved_at = awake;
-            }
-            if !sends_pings {
+            if !connections.is_connected(id) {
                 follower.bulk_at = awake;
             } else if awake - follower.bulk_at.max(follower.absent_at) >= timeout {
                 self.remember(environment, id, FindingKind::SendsNoRequests, LINK_MEMORY);

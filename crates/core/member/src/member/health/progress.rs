@@ -14,7 +14,7 @@ use raft::{Cause, NodeId, Role, Ticket, Trigger};
 use super::disk_wait::DiskWait;
 use super::follower::FollowerProgress;
 use super::leader::LeaderProgress;
-use super::timeouts::{contact_timeout, exchanges_progress};
+use super::timeouts::contact_timeout;
 use crate::clock::{Awake, Duration, Monotonic};
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
@@ -164,9 +164,7 @@ impl Progress {
         let awake = environment.clock.awake();
         let leads = consensus.soft_state().role == Role::Leader;
         for &peer in connections.connected() {
-            if !(leads || consensus.soft_state().leader == Some(peer))
-                || !exchanges_progress(environment, connections, peer)
-            {
+            if !(leads || consensus.soft_state().leader == Some(peer)) {
                 continue;
             }
             let report = ProgressReport {

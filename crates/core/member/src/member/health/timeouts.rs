@@ -1,14 +1,8 @@
 //! The timeouts after which a link or a disk counts as stalled.
 
-use raft::NodeId;
-
 use crate::clock::Duration;
 use crate::member::common::environment::Environment;
 use crate::member::consensus::Consensus;
-use crate::member::peers::Connections;
-
-/// From this version of the peer protocol on, members understand `PeerMessage::Progress` and `PeerMessage::BulkPing`.
-const PROGRESS_VERSION: u16 = 9;
 /// The shortest contact timeout. TCP takes 200 ms to retransmit one lost packet.
 const CONTACT_TIMEOUT_MIN: Duration = Duration::from_millis(600);
 /// Replication has stalled after this multiple of the contact timeout without progress.
@@ -40,10 +34,4 @@ pub(super) fn stall_timeout(environment: &Environment, consensus: &Consensus) ->
 /// The time without progress after which the status reports a stall.
 pub(super) fn long_stall_timeout(environment: &Environment, consensus: &Consensus) -> Duration {
     stall_timeout(environment, consensus).max(LONG_STALL)
-}
-
-/// Whether both this member and the peer support progress reports.
-pub(super) fn exchanges_progress(environment: &Environment, connections: &Connections, peer: NodeId) -> bool {
-    let theirs = connections.of(peer).map_or(0, |release| release.newest);
-    theirs.min(environment.options.peer_version) >= PROGRESS_VERSION
 }

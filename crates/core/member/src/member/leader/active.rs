@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use raft::{Index, LogId, NodeId, Tag, Term};
-use state::{Formats, Lease, LeaseId, State};
+use state::{Lease, LeaseId, State};
 
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
@@ -149,7 +149,6 @@ impl LeaderState {
     ///
     /// All voters have room for `disk_bytes` of history.
     pub(in crate::member) fn upkeep(&mut self, context: &mut DecisionContext<'_>, disk_bytes: u64) {
-        self.follow_level(context);
         self.expire(context);
         self.checkpoint(context);
         self.history.bound_history(&mut self.decider, &self.background, context, disk_bytes);
@@ -160,15 +159,8 @@ impl LeaderState {
         self.history.is_short(limits, awake)
     }
 
-    /// Lets the working state use the formats and tables of the feature level.
-    fn follow_level(&mut self, context: &DecisionContext<'_>) {
-        self.decider.working.mark_formats(context.level.formats(), context.now.unix_milliseconds);
-        self.newest_mut().enable_tables(|table| context.level.tables.contains(&table));
-    }
-
     /// Decides waiting requests, as far as one entry and the limits allow.
     pub(super) fn decide(&mut self, context: &mut DecisionContext<'_>) {
-        self.follow_level(context);
         self.restore_leases(context);
         if !self.decider.gathers(context.limits, context.now) {
             self.decide_some(context, false);
@@ -198,9 +190,10 @@ impl LeaderState {
             };
             request.began.get_or_insert(context.now.monotonic());
             self.decider.report.requests += u64::from(!request.is_begun());
+            let has_tables = protocols.optional_tables(request.protocol).is_subset(&context.level.tables);
             match protocols.find(request.protocol) {
-                Some(protocol) => self.decide_one(context, protocol, Task::Request(request)),
-                None => {
+                Some(protocol) if has_tables => self.decide_one(context, protocol, Task::Request(request)),
+                _ => {
                     let decline = Decline::UnknownProtocol(request.protocol);
                     self.decider.replies.decline(request.requester, LeaderResponse::Declined(decline));
                 }
@@ -468,8 +461,8 @@ impl LeaderState {
     }
 
     /// See [`Decider::begin_history`].
-    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: Awake) {
-        self.decider.begin_history(formats, now, awake);
+    pub(super) fn begin_history(&mut self, now: Now, awake: Awake) {
+        self.decider.begin_history(now, awake);
     }
 
     /// See [`Decider::gathers_until`].

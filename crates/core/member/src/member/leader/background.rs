@@ -119,7 +119,7 @@ impl BackgroundQueue {
     ) {
         decider.report.of(protocol.id()).background += 1;
         let call = Call { limit: (context.limits.step_rows as u64).saturating_mul(MOST_STEPS), ..call };
-        let attempts = if is_short || !context.may_reserve { 0 } else { ATTEMPTS };
+        let attempts = if is_short { 0 } else { ATTEMPTS };
         let stage = Stage::Waiting;
         self.queue.push_back(Background {
             protocol,

@@ -10,7 +10,7 @@ use crate::member::common::random::Random;
 use crate::member::leases::ages::LeaseAges;
 use crate::member::membership::state::MembershipState;
 use crate::member::storage::disk_space::LowSpace;
-use crate::release::{BACKGROUND_VERSION, FeatureLevel};
+use crate::release::FeatureLevel;
 use crate::{Limits, Now, Protocols};
 
 /// Everything a decision may depend on besides the state.
@@ -26,8 +26,6 @@ pub(in crate::member) struct DecisionContext<'a> {
     pub(super) low_space: Option<LowSpace>,
     /// This member.
     pub(super) own: NodeId,
-    /// Whether all members accept deltas with a reserved revision: see [`super::background`].
-    pub(super) may_reserve: bool,
     /// The shortest wait for a follower that applies an announced delta.
     pub(super) timeout: Duration,
     pub(super) now: Now,
@@ -46,16 +44,14 @@ impl<'a> DecisionContext<'a> {
         low_space: Option<LowSpace>,
         now: Now,
     ) -> DecisionContext<'a> {
-        let level = membership_state.level();
         DecisionContext {
             protocols: &environment.protocols,
             limits: &environment.options.limits,
             committed: machine.state(),
             lease_ages,
-            level,
+            level: membership_state.level(),
             low_space,
             own: environment.options.id,
-            may_reserve: level.version >= BACKGROUND_VERSION,
             timeout: environment.options.timeouts().election_max,
             now,
             awake: environment.clock.awake(),

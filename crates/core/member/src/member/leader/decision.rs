@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use raft::Index;
-use state::{Delta, Edit, Formats, LeaseId, State};
+use state::{Delta, Edit, LeaseId, State};
 
 use super::context::DecisionContext;
 use super::pairing::{Company, Pairing};
@@ -210,11 +210,10 @@ impl Decider {
     }
 
     /// Moves a restored state to its [first revision](crate::restored), and compacts all before it.
-    pub(super) fn begin_history(&mut self, formats: Formats, now: Now, awake: Awake) {
+    pub(super) fn begin_history(&mut self, now: Now, awake: Awake) {
         let revision = self.working.state().revision();
         let changed = self.working.state().time_milliseconds();
         let first = crate::restored::first_revision(revision, changed, now.unix_milliseconds);
-        self.working.mark_formats(formats, now.unix_milliseconds);
         let mut transaction = self.working.state_mut().begin(now.unix_milliseconds);
         // A state near the last possible revision stays where it is.
         if first > revision && transaction.advance(first).is_ok() {

@@ -49,7 +49,7 @@ impl HistoryBound {
             share = fair_share(state.histories().map(|history| history.bytes()).collect(), total);
         }
         let long = limits.history_bytes.min(share);
-        let short = if state.has_separate_histories() { long.min(limits.short_history_bytes) } else { long };
+        let short = long.min(limits.short_history_bytes);
         let young = Young {
             milliseconds: milliseconds(limits.young_history),
             room: limits.history_bytes.saturating_add(spare).min(share),

@@ -47,10 +47,10 @@ mod verdict;
 mod warm_up;
 mod working;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use raft::{Index, Input, LogId, NodeId, Role};
+use raft::{Index, Input, LogId, Role};
 use state::{LeaseId, State};
 
 use self::active::{LeaderState, RaftRequest};
@@ -65,7 +65,6 @@ use crate::member::common::job::JobResult;
 use crate::member::common::request::{Request, Response};
 use crate::member::consensus::Consensus;
 use crate::member::leases::ages::LeaseAges;
-use crate::member::membership::state::MembershipState;
 use crate::member::peers::Connections;
 use crate::roster::Roster;
 use crate::{Counters, DiaryKind, Now, PeerMessage, ProtocolId, ProtocolWork, restored};
@@ -140,7 +139,6 @@ impl Leader {
         consensus: &Consensus,
         machine: &StateMachine,
         lease_ages: &mut LeaseAges,
-        membership_state: &MembershipState,
         now: Now,
     ) {
         assert!(consensus.soft_state().role == Role::Leader, "only an elected member starts to lead");
@@ -156,7 +154,7 @@ impl Leader {
         match LeaderState::new(consensus.soft_state().term, machine.state(), tail, environment.clock.awake(), backlog) {
             Ok(mut leading) => {
                 if restored::is_marked(&Roster::of(consensus.raft().membership())) {
-                    leading.begin_history(membership_state.level().formats(), now, environment.clock.awake());
+                    leading.begin_history(now, environment.clock.awake());
                 }
                 self.active = Some(leading);
             }
@@ -280,8 +278,7 @@ impl Leader {
         delta: &Bytes,
     ) {
         let after = consensus.raft().last().index.0;
-        let followers: BTreeSet<NodeId> =
-            connections.connected().iter().copied().filter(|peer| connections.supports_background(*peer)).collect();
+        let followers = connections.connected().clone();
         let messages = followers.iter().map(|peer| (*peer, PeerMessage::Announce { after, delta: delta.clone() }));
         environment.effects.send.extend(messages);
         if let Some(leading) = &mut self.active {

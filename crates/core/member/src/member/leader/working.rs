@@ -4,7 +4,7 @@
 //! It returns to an earlier copy of the state, and applies the accepted deltas again.
 
 use bytes::Bytes;
-use state::{Formats, State};
+use state::State;
 
 use super::report::Tally;
 use crate::{Batch, Limits, ProtocolId};
@@ -64,19 +64,6 @@ impl WorkingState {
         !self.is_closed && self.bytes < limits.entry_bytes
     }
 
-    /// Switches the state to `formats`, and adds a delta that records the switch.
-    pub(super) fn mark_formats(&mut self, formats: Formats, unix_milliseconds: u64) {
-        // Every turn calls this again, so a closed entry only delays the switch.
-        if self.state.formats() == formats || self.is_closed {
-            return;
-        }
-        self.state.write_as(formats);
-        let mut transaction = self.state.begin(unix_milliseconds);
-        transaction.mark();
-        self.deltas.extend(transaction.finish());
-        self.save();
-    }
-
     /// Adds the delta of a finished transaction to the next entry.
     pub(super) fn push(&mut self, delta: Bytes) {
         self.bytes += delta.len();
@@ -106,9 +93,7 @@ impl WorkingState {
     /// again.
     pub(super) fn undo(&mut self, last_entry: &State) {
         let (state, has) = self.savepoint.as_ref().map_or((last_entry, 0), |(state, has)| (state, *has));
-        let undone = std::mem::replace(&mut self.state, state.clone());
-        // No delta enables a table, so tables may still be disabled in the earlier state.
-        self.state.enable_tables(|table| undone.may_write(table));
+        self.state = state.clone();
         for earlier in &self.deltas[has..] {
             self.state.apply(earlier).expect("a delta applies to the state on which it was decided");
         }

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use raft::{Committed, Input, NodeId, RaftRefusal, Role, Tag};
 
-use super::levels::{change_context, final_level, raise_level};
+use super::levels::{final_level, raise_level};
 use super::state::MembershipState;
-use crate::change::target;
+use crate::change::{ChangeContext, target};
 use crate::clock::Monotonic;
 use crate::member::common::environment::Environment;
 use crate::member::common::request::{Requester, Response};
@@ -48,7 +48,6 @@ impl Changes {
         &mut self,
         environment: &Environment,
         consensus: &mut Consensus,
-        connections: &Connections,
         membership_state: &MembershipState,
         now: Now,
         (requester, change): (Requester, MembershipChange),
@@ -58,7 +57,7 @@ impl Changes {
             self.waiting.push_back((requester, change));
             return None;
         }
-        match target(consensus.raft().membership(), &change, change_context(environment, consensus, connections, now)) {
+        match target(consensus.raft().membership(), &change, change_context(environment, now)) {
             Ok((membership, subject)) => {
                 let tag = consensus.new_tag();
                 self.track(tag, PendingChange { requester, subject: Some(subject) });
@@ -172,4 +171,9 @@ impl Changes {
         self.waiting.clear();
         self.settled = false;
     }
+}
+
+/// The inputs for validating a membership change.
+pub(super) fn change_context(environment: &Environment, now: Now) -> ChangeContext {
+    ChangeContext { learners_max: environment.options.limits.learners, unix_milliseconds: now.unix_milliseconds }
 }

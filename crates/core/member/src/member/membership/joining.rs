@@ -155,9 +155,6 @@ impl Joining {
             return Err(Refused::ChangeInFlight.to_string());
         }
         let present = consensus.raft().membership().clone();
-        if !context.reuses_ids {
-            return Err("a member runs a version that is too old: upgrade it, or use `conclave member add`".into());
-        }
         let add = |membership: &Membership, learner: bool| {
             let roster = Roster::of(membership);
             // The joining member accepts only a number above its current one, which may come from a lost ensemble.

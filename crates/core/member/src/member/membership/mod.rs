@@ -41,11 +41,10 @@ pub(super) mod upgrade;
 use raft::{Input, Message, Raft};
 
 use self::bootstrap::Bootstrap;
-use self::changes::Changes;
+use self::changes::{Changes, change_context};
 use self::joining::Joining;
-use self::levels::change_context;
 use self::state::MembershipState;
-use self::upgrade::Upgrade;
+use self::upgrade::{Upgrade, at_first_level};
 use crate::change::founded;
 use crate::join::{JoinAnswer, JoinRequest};
 use crate::member::apply::StateMachine;
@@ -53,6 +52,7 @@ use crate::member::common::environment::Environment;
 use crate::member::common::random::Random;
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
+use crate::release::Release;
 use crate::{Batch, DiaryKind, Limits, MemberAddress, Now, Refused, id_of};
 
 /// The parts of this room, and the operations that span several of them. Each part hides its own data.
@@ -65,9 +65,9 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) fn restore(raft: &Raft<Batch>, limits: &Limits, now: Now) -> Cluster {
+    pub(super) fn restore(raft: &Raft<Batch>, own: &Release, limits: &Limits, now: Now) -> Cluster {
         Cluster {
-            state: MembershipState::restore(raft),
+            state: MembershipState::restore(raft, own),
             changes: Changes::default(),
             upgrade: Upgrade::default(),
             bootstrap: Bootstrap::new(now, limits),
@@ -91,14 +91,25 @@ impl Cluster {
         }
         let tag = consensus.new_tag();
         let identity = self.state.propose_identity(random.next());
-        let membership = self.upgrade.at_first_level(
+        let membership = at_first_level(
             environment,
             consensus,
             connections,
             &self.state,
-            founded(consensus.raft().membership(), identity),
+            &founded(consensus.raft().membership(), identity),
         );
         consensus.step(Input::Reconfigure(tag, membership));
+    }
+
+    /// Raises the feature level if that is due. Only an active leader calls it.
+    pub(super) fn check_level(
+        &mut self,
+        environment: &Environment,
+        consensus: &mut Consensus,
+        connections: &Connections,
+        now: Now,
+    ) {
+        self.upgrade.check_level(environment, consensus, connections, &self.state, &self.changes, now);
     }
 
     /// The reason why this member cannot take part in the ensemble, for the status.
@@ -150,7 +161,6 @@ impl Cluster {
         &mut self,
         environment: &mut Environment,
         consensus: &mut Consensus,
-        connections: &Connections,
         now: Now,
         request: &JoinRequest,
         is_leading: bool,
@@ -164,7 +174,7 @@ impl Cluster {
             let leader = consensus.soft_state().leader;
             return JoinAnswer::NotLeader(leader.and_then(|id| members.get(id)).map(|entry| entry.address.clone()));
         }
-        let context = change_context(environment, consensus, connections, now);
+        let context = change_context(environment, now);
         let (membership, answer) =
             match self.joining.plan_join(environment, consensus, &self.state, &self.changes, context, request) {
                 Ok(step) => step,
@@ -186,5 +196,6 @@ impl Cluster {
     pub(super) fn leadership_ended(&mut self) {
         self.changes.leadership_ended();
         self.joining.leadership_ended();
+        self.upgrade = Upgrade::default();
     }
 }

@@ -15,7 +15,7 @@ use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::message::LeaderRequest;
 use crate::numbering::ID_MAX;
-use crate::release::FeatureLevel;
+use crate::release::{FeatureLevel, Release};
 use crate::roster::{MemberRecord, Roster};
 use crate::{Batch, DiaryKind, MemberAddress, Members, MembershipChange, Now, id_of, initial_revision, restored};
 
@@ -35,6 +35,8 @@ pub(in crate::member) struct MembershipState {
     applied: Membership,
     /// The feature level of `applied`.
     level: FeatureLevel,
+    /// Whether `level` is at least the base level. Each turn of a leader asks, so the answer is kept.
+    has_base_level: bool,
     members: Arc<Members>,
     /// Whether a change has yet to be passed to the peer transport.
     has_unreported_change: bool,
@@ -51,15 +53,17 @@ pub(in crate::member) struct MembershipState {
 }
 
 impl MembershipState {
-    pub(super) fn restore(raft: &Raft<Batch>) -> MembershipState {
+    pub(super) fn restore(raft: &Raft<Batch>, own: &Release) -> MembershipState {
         let newest = raft.membership().clone();
         let applied = raft.meta_at(raft.applied()).map_or_else(Membership::default, |meta| meta.membership);
+        let level = Roster::of(&applied).level;
         MembershipState {
             roster: Roster::of(&newest),
             members: Arc::new(Members::of(&applied)),
             newest,
             newest_by: raft.membership_id(),
-            level: Roster::of(&applied).level,
+            has_base_level: level == level.with_base(own),
+            level,
             applied,
             has_unreported_change: true,
             proposed_identity: None,
@@ -88,6 +92,11 @@ impl MembershipState {
     /// The applied feature level, which all members support and may use.
     pub(in crate::member) fn level(&self) -> &FeatureLevel {
         &self.level
+    }
+
+    /// Whether all members read what this release writes: see [`crate::release`].
+    pub(in crate::member) fn has_base_level(&self) -> bool {
+        self.has_base_level
     }
 
     /// Whether this member waits to be added under the ID of an earlier member.
@@ -171,7 +180,7 @@ impl MembershipState {
         Some(LeaderRequest::Change(update))
     }
 
-    /// Records an applied membership, and schedules this member's shutdown if it was removed.
+    /// Records an applied membership, and stops this member if it was removed or does not support the level.
     pub(in crate::member) fn membership_applied(
         &mut self,
         environment: &mut Environment,
@@ -185,7 +194,9 @@ impl MembershipState {
         // remove it.
         let belonged = self.applied.contains(id) && id.0 <= roster.last_id;
         self.applied = membership.clone();
-        let level = std::mem::replace(&mut self.level, roster.level);
+        let was_founded = self.ensemble_id() != 0;
+        let before = std::mem::replace(&mut self.level, roster.level);
+        self.has_base_level = self.level == self.level.with_base(connections.own());
         self.members = Arc::new(Members::of(membership));
         self.has_unreported_change = true;
         environment.status_due = true;
@@ -199,21 +210,15 @@ impl MembershipState {
             let grace_period = environment.options.timeouts().heartbeat.saturating_mul(RETIRE_HEARTBEATS);
             self.retires_at = Some(now.monotonic().saturating_add(grace_period));
         }
-        self.level_applied(environment, connections, &level);
-    }
 
-    /// Stops this member if it does not support the applied level. Notes a higher version in the diary.
-    fn level_applied(&self, environment: &mut Environment, connections: &Connections, before: &FeatureLevel) {
-        let level = self.level().clone();
-        if let Err(reason) = level.check(connections.own()) {
-            return environment.fail(DiaryKind::Fatal, format!("this version {reason}: start a newer version"));
-        }
-        if level == *before {
-            return;
-        }
-        if level.version > before.version {
-            let line = format!("the cluster uses peer protocol {} now: older versions are refused", level.version);
-            environment.diary.note(DiaryKind::Membership, line);
+        if let Err(reason) = self.level.check(connections.own()) {
+            environment.fail(DiaryKind::Fatal, format!("this version {reason}: start a newer version"));
+        } else if was_founded && self.level != before {
+            let version = self.level.version;
+            let line = format!(
+                "the upgrade is finished: the cluster uses peer protocol {version}, and refuses older versions"
+            );
+            environment.diary.note(DiaryKind::Upgrade, line);
         }
     }
 

@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft::{Membership, NodeId};
+use raft::NodeId;
 
 use crate::PeerMessage;
 use crate::member::common::environment::Environment;
-use crate::release::{BACKGROUND_VERSION, QUESTIONS_VERSION, REPAIR_VERSION, Release};
+use crate::release::Release;
 
 /// The connected peers, their releases, and their own reports of being unfit to lead.
 pub(super) struct Connections {
@@ -19,19 +19,11 @@ pub(super) struct Connections {
     own: Release,
     /// The releases of the connected members.
     others: BTreeMap<NodeId, Release>,
-    /// The last releases of members that are not connected any more.
-    absent: BTreeMap<NodeId, Release>,
 }
 
 impl Connections {
     pub(super) fn new(own: Release) -> Connections {
-        Connections {
-            connected: BTreeSet::new(),
-            unfit: BTreeSet::new(),
-            own,
-            others: BTreeMap::new(),
-            absent: BTreeMap::new(),
-        }
+        Connections { connected: BTreeSet::new(), unfit: BTreeSet::new(), own, others: BTreeMap::new() }
     }
 
     pub(super) fn connected(&self) -> &BTreeSet<NodeId> {
@@ -56,41 +48,19 @@ impl Connections {
         self.others.get(&member)
     }
 
-    /// The last known release of a peer, connected or not.
-    pub(super) fn last_seen(&self, member: NodeId) -> Option<&Release> {
-        self.of(member).or_else(|| self.absent.get(&member))
-    }
-
     pub(super) fn connect(&mut self, peer: NodeId) {
         self.connected.insert(peer);
     }
 
     /// Records the release that a peer named in its handshake.
     pub(super) fn record_release(&mut self, peer: NodeId, release: Release) {
-        self.absent.remove(&peer);
         self.others.insert(peer, release);
     }
 
-    /// Records the loss of a connection, and remembers the peer's release.
+    /// Records the loss of a connection.
     pub(super) fn lost(&mut self, peer: NodeId) {
-        self.absent.extend(self.others.remove_entry(&peer));
+        self.others.remove(&peer);
         self.connected.remove(&peer);
-    }
-
-    /// Forgets the releases of disconnected peers that are not in `membership`.
-    pub(super) fn retain_absent(&mut self, membership: &Membership) {
-        self.absent.retain(|id, _| membership.contains(*id));
-    }
-
-    /// Whether a peer supports the messages of [`BACKGROUND_VERSION`].
-    pub(super) fn supports_background(&self, peer: NodeId) -> bool {
-        self.of(peer).is_some_and(|release| release.newest >= BACKGROUND_VERSION)
-    }
-
-    /// Whether this member and a peer both support [`crate::RepairMessage`].
-    pub(super) fn speaks_repair(&self, environment: &Environment, peer: NodeId) -> bool {
-        let theirs = self.of(peer).map_or(0, |release| release.newest);
-        theirs.min(environment.options.peer_version) >= REPAIR_VERSION
     }
 
     /// The version of a member's program and the newest peer protocol that it speaks, as far as it is known.
@@ -101,11 +71,7 @@ impl Connections {
 
     /// Reports to the peers whether this member is unfit to lead.
     pub(super) fn announce_fitness(&self, environment: &mut Environment, is_unfit: bool) {
-        for &peer in &self.connected {
-            if self.of(peer).is_some_and(|release| release.newest >= QUESTIONS_VERSION) {
-                environment.effects.send.push((peer, PeerMessage::Unfit { is_unfit }));
-            }
-        }
+        environment.effects.send.extend(self.connected.iter().map(|&peer| (peer, PeerMessage::Unfit { is_unfit })));
     }
 
     /// Records whether a peer reports itself as unfit to lead. The caller clears the report when the connection is

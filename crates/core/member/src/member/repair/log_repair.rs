@@ -173,9 +173,7 @@ impl LogRepair {
         }
         self.inventory_due = now.monotonic().saturating_add(INVENTORY_EVERY);
         for &peer in connections.connected() {
-            if connections.speaks_repair(environment, peer) {
-                environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::WantInventory)));
-            }
+            environment.effects.send.push((peer, PeerMessage::Repair(RepairMessage::WantInventory)));
         }
     }
 

@@ -23,8 +23,7 @@ use crate::member::common::request::{Requester, Response};
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
 use crate::message::{Decline, LeaderRequest, LeaderResponse};
-use crate::release::FIRST_VERSION;
-use crate::{Now, PeerMessage, Reason, Refused, StreamId};
+use crate::{Now, PeerMessage, Reason, StreamId};
 
 /// The routing of requests and responses between members.
 pub(super) struct Requests {
@@ -128,34 +127,18 @@ impl Requests {
         environment: &mut Environment,
         consensus: &Consensus,
         connections: &Connections,
-        machine: &StateMachine,
-        now: Now,
         leader: NodeId,
     ) {
         assert!(consensus.soft_state().leader == Some(leader), "requests go only to the current leader");
         if !connections.is_connected(leader) {
             return self.forwarder.wait_for_leader();
         }
-        let is_first = connections.of(leader).is_some_and(|release| release.newest == FIRST_VERSION);
-        let supports_background = connections.supports_background(leader);
         for (number, mut leader_request, _) in self.forwarder.send(destination(consensus), true) {
             if let LeaderRequest::Decide { client, stream, .. } = &mut leader_request
-                && (!supports_background || *stream != StreamId::NONE)
+                && *stream != StreamId::NONE
             {
-                // An older leader cannot decode the client's number, and a stream already identifies its connection.
+                // A stream already identifies its connection.
                 *client = 0;
-            }
-            if is_first && leader_request == LeaderRequest::FinishUpgrade {
-                let reason = "the leader runs an older version: upgrade all members first".to_owned();
-                self.handle_response(
-                    environment,
-                    consensus,
-                    machine,
-                    now,
-                    leader,
-                    (number, LeaderResponse::Refused(Refused::Invalid(reason))),
-                );
-                continue;
             }
             let term = consensus.soft_state().term.0;
             environment.effects.send.push((leader, PeerMessage::Forward { number, term, leader_request }));
@@ -185,7 +168,6 @@ impl Requests {
         &mut self,
         environment: &mut Environment,
         consensus: &Consensus,
-        connections: &Connections,
         machine: &StateMachine,
         now: Now,
         responses: impl IntoIterator<Item = Response>,
@@ -204,7 +186,7 @@ impl Requests {
                     (requester.number, outcome),
                 );
             } else {
-                send_response(environment, connections, requester, outcome);
+                send_response(environment, requester, outcome);
             }
         }
     }
@@ -239,19 +221,8 @@ fn destination(consensus: &Consensus) -> Destination {
     Destination::new(leader, soft_state.term, consensus.raft().last())
 }
 
-/// Sends a response to a peer, in a form that the peer's release understands. Without such a form, nothing is sent.
-pub(super) fn send_response(
-    environment: &mut Environment,
-    connections: &Connections,
-    requester: Requester,
-    outcome: LeaderResponse,
-) {
-    let outcome =
-        if connections.supports_background(requester.member) { Some(outcome) } else { outcome.for_older_member() };
-    if let Some(outcome) = outcome {
-        environment
-            .effects
-            .send
-            .push((requester.member, PeerMessage::ForwardResponse { number: requester.number, outcome }));
-    }
+/// Sends a response to the peer that asked.
+pub(super) fn send_response(environment: &mut Environment, requester: Requester, outcome: LeaderResponse) {
+    let response = PeerMessage::ForwardResponse { number: requester.number, outcome };
+    environment.effects.send.push((requester.member, response));
 }

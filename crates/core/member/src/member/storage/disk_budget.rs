@@ -17,9 +17,7 @@ use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::quorum::is_majority;
 use crate::member::consensus::Consensus;
-use crate::member::membership::state::MembershipState;
 use crate::member::peers::Connections;
-use crate::release::HISTORY_ROOM_VERSION;
 use crate::{DiaryKind, DiskUsage, Limits, PeerMessage};
 
 /// The number of recent measurements of which the largest counts. A file under deletion is neither used nor free,
@@ -141,10 +139,8 @@ impl Disks {
         environment: &mut Environment,
         connections: &Connections,
         machine: &StateMachine,
-        membership_state: &MembershipState,
         usage: DiskUsage,
     ) {
-        let peers_understand = membership_state.level().version >= HISTORY_ROOM_VERSION;
         let limits = &environment.options.limits;
         let state = machine.state();
         if self.measurements.len() == MEASUREMENTS {
@@ -164,7 +160,7 @@ impl Disks {
         let is_near = state.history_bytes() > bytes / 2;
         let is_below_limits = bytes < limits.history_bytes.min(limits.total_history_bytes);
         self.is_small |= is_near || is_below_limits;
-        if self.is_small && peers_understand {
+        if self.is_small {
             let to_all = connections.connected().iter().map(|&peer| (peer, PeerMessage::HistoryRoom { bytes }));
             environment.effects.send.extend(to_all);
         }

@@ -25,7 +25,6 @@ use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::{Corruption, DiskShortage};
 use crate::member::consensus::Consensus;
-use crate::member::membership::state::MembershipState;
 use crate::member::peers::Connections;
 use crate::{Batch, MemberOptions, Now};
 
@@ -68,7 +67,6 @@ impl Storage {
         environment: &mut Environment,
         consensus: &mut Consensus,
         machine: &StateMachine,
-        membership_state: &MembershipState,
         now: Now,
         is_repairing: bool,
     ) {
@@ -76,8 +74,7 @@ impl Storage {
         self.snapshots.follow_damage(consensus, machine);
         if !is_repairing
             && self.snapshots.is_due(environment, consensus, machine, &self.space, &self.disks, now)
-            && let Some(covered) =
-                self.snapshots.prepare(environment, consensus, machine, membership_state, &self.space, &self.disks)
+            && let Some(covered) = self.snapshots.prepare(environment, consensus, machine, &self.space, &self.disks)
         {
             self.catch_up.compact_now(consensus, covered);
         }

@@ -41,7 +41,6 @@ use crate::member::common::diary::text::describe_log_id;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::SnapshotRequest;
 use crate::member::consensus::Consensus;
-use crate::member::membership::state::MembershipState;
 use crate::{Batch, DiaryKind, Limits, Now};
 
 /// The delay before a failed, required snapshot is retried.
@@ -240,7 +239,6 @@ impl SnapshotPlan {
         environment: &Environment,
         consensus: &Consensus,
         machine: &StateMachine,
-        membership_state: &MembershipState,
         space: &Space,
         disks: &Disks,
     ) -> Option<SnapshotMeta> {
@@ -260,8 +258,7 @@ impl SnapshotPlan {
         }
         self.forces_compaction |= is_short;
         let alone = is_short || budget.keeps_one_snapshot;
-        let mut state = smaller.unwrap_or_else(|| machine.state().clone());
-        state.write_as(membership_state.level().formats());
+        let state = smaller.unwrap_or_else(|| machine.state().clone());
         self.prepared = Some(SnapshotRequest { meta, state, alone });
         None
     }

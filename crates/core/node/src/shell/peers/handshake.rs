@@ -3,13 +3,12 @@
 //! The connecting member (the *dialler*) sends a *greeting*: magic bytes, the greeting's version, and its identity. The
 //! listener responds with a code of one byte and a payload. Numbers are little-endian.
 //!
-//! - Version 3 has the purpose, four numbers, and three strings with a length of two bytes each. The response is 0
-//!   (accepted), 1 (refused) or 2 (removed). Codes 1 and 2 carry the reason as a string.
-//! - Version 4 has a length of four bytes, the same fields, and the dialler's release. Further bytes are left for later
-//!   releases. The response is 16 with a length and the listener's release, or 17 and 18 in place of 1 and 2.
+//! The greeting has version 4: a length of four bytes, the purpose, four numbers, three strings, and the dialler's
+//! release. Further bytes are left for later releases. The response is 16 with a length and the listener's release,
+//! 17 (refused) or 18 (removed). A greeting of another version gets 1, which all releases read. Each refusal carries
+//! its reason, as a string with a length of two bytes.
 //!
-//! The oldest release (commit 82c7595) supports only version 3, and refuses others with code 1. The dialler then
-//! retries with version 3. Afterwards the members use only the formats that both support: see [`member::release`].
+//! Afterwards the members use only the formats that both support: see [`member::release`].
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,7 +16,7 @@ use std::io;
 use bytes::Bytes;
 use member::codec::{Reader, Writer};
 use member::initial_revision::is_mark;
-use member::release::{FIRST_VERSION, Release};
+use member::release::{BASE_VERSION, FeatureLevel, Release};
 use raft::{Lane, NodeId};
 use tls::MaybeTls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -27,19 +26,17 @@ use super::peer_set::UNKNOWN_PEERS_MAX;
 use member::id_of;
 
 const MAGIC: [u8; 4] = *b"CNCL";
-/// The version of the greeting that every release supports.
-const FIRST: u16 = 3;
-/// The version of the greeting that includes the release.
-const NEWEST: u16 = 4;
-/// Maximum bytes of a greeting of version 4, and of the release in a response.
+/// The version of the greeting.
+const VERSION: u16 = 4;
+/// Maximum bytes of a greeting, and of the release in a response.
 const GREETING_MAX: usize = 16 * 1024;
 
-/// Response codes of version 3. Version 4 adds [`TO_NEWEST`] to them.
-const WELCOME: u8 = 0;
-const REFUSED: u8 = 1;
-const REMOVED: u8 = 2;
-const TO_NEWEST: u8 = 16;
-/// Maximum bytes of a string in a greeting of version 3, and in a refusal.
+/// Response codes.
+const OTHER_VERSION: u8 = 1;
+const WELCOME: u8 = 16;
+const REFUSED: u8 = 17;
+const REMOVED: u8 = 18;
+/// Maximum bytes of the reason of a refusal.
 const TEXT_MAX: usize = 512;
 
 /// The prefix of the refusal of a changed data folder. Diallers match on it, so no release may change it.
@@ -97,11 +94,13 @@ pub(super) enum HandshakeError {
     Encrypted,
     #[error("member {} does not use TLS: configure it, or set peers.tls_optional for the transition", .0.0)]
     Plain(NodeId),
-    #[error("unsupported greeting {0} (supported: {FIRST} and {NEWEST}): start a newer version of this member")]
+    #[error("unsupported greeting {0} (supported: {VERSION}): start a newer version of this member")]
     Version(u16),
-    /// The listener supports only version 3 of the greeting.
-    #[error("the peer runs an older version: {0}")]
-    Older(String),
+    #[error(
+        "version mismatch: a member supports only peer protocol {0}, and its peer needs {BASE_VERSION}. Upgrade all members to \
+         commit f4b347c1 first, or stop all members and replace them together"
+    )]
+    TooOld(u16),
     #[error("version mismatch: the version of member {} {reason}. Upgrade that member", id_of(*.from))]
     Release { from: NodeId, reason: String },
     #[error(
@@ -158,6 +157,14 @@ impl HandshakeError {
     }
 }
 
+/// Checks that a peer's release works with this one, in an ensemble of this level.
+pub(super) fn check_release(level: &FeatureLevel, from: NodeId, release: &Release) -> Result<(), HandshakeError> {
+    if release.newest < BASE_VERSION {
+        return Err(HandshakeError::TooOld(release.newest));
+    }
+    level.check(release).map_err(|reason| HandshakeError::Release { from, reason })
+}
+
 impl Handshake {
     /// Whether the greeting assigns a new member number to this member (see `member::numbering`). It does if an
     /// existing ensemble expects a higher number at this address. That number must have this member's ID, unless
@@ -172,55 +179,37 @@ impl Handshake {
         self.ensemble_id != 0 && !is_mark(self.ensemble_id)
     }
 
-    fn encode(&self, newest: bool) -> Vec<u8> {
-        let mut bytes = MAGIC.to_vec();
-        if newest {
-            let mut writer = Writer::default();
-            writer.u8(self.purpose.code());
-            for number in [self.from.0, self.to.0, self.folder, self.ensemble_id] {
-                writer.u64(number);
-            }
-            [&self.ensemble, &self.name, &self.address].into_iter().for_each(|text| writer.text(text));
-            self.release.write(&mut writer);
-            bytes.extend_from_slice(&NEWEST.to_le_bytes());
-            put_counted(&mut bytes, writer);
-        } else {
-            bytes.extend_from_slice(&FIRST.to_le_bytes());
-            bytes.push(self.purpose.code());
-            for number in [self.from.0, self.to.0, self.folder, self.ensemble_id] {
-                bytes.extend_from_slice(&number.to_le_bytes());
-            }
-            for text in [&self.ensemble, &self.name, &self.address] {
-                put_text(&mut bytes, text);
-            }
+    fn encode(&self) -> Vec<u8> {
+        let mut writer = Writer::default();
+        writer.u8(self.purpose.code());
+        for number in [self.from.0, self.to.0, self.folder, self.ensemble_id] {
+            writer.u64(number);
         }
+        [&self.ensemble, &self.name, &self.address].into_iter().for_each(|text| writer.text(text));
+        self.release.write(&mut writer);
+
+        let mut bytes = MAGIC.to_vec();
+        bytes.extend_from_slice(&VERSION.to_le_bytes());
+        put_counted(&mut bytes, writer);
         bytes
     }
 
     /// Sends the greeting, and returns the listener's release.
-    ///
-    /// # Errors
-    /// [`HandshakeError::Older`] if `newest` is set and the listener supports only version 3.
-    pub(super) async fn send(&self, stream: &mut MaybeTls, newest: bool) -> Result<Release, HandshakeError> {
-        stream.write_all(&self.encode(newest)).await?;
+    pub(super) async fn send(&self, stream: &mut MaybeTls) -> Result<Release, HandshakeError> {
+        stream.write_all(&self.encode()).await?;
         stream.flush().await?;
-        const NEW_WELCOME: u8 = TO_NEWEST + WELCOME;
-        const NEW_REFUSED: u8 = TO_NEWEST + REFUSED;
-        const NEW_REMOVED: u8 = TO_NEWEST + REMOVED;
         match stream.read_u8().await? {
-            NEW_WELCOME => {
+            WELCOME => {
                 let mut reader = Reader::new(get_counted(stream).await?);
                 Release::read(&mut reader).ok_or(HandshakeError::Foreign)
             }
-            REFUSED if newest => Err(HandshakeError::Older(get_text(stream).await?)),
-            WELCOME => Ok(Release::first()),
-            REFUSED | NEW_REFUSED => Err(HandshakeError::Refused(get_text(stream).await?)),
-            REMOVED | NEW_REMOVED => Err(HandshakeError::Expelled(get_text(stream).await?)),
+            OTHER_VERSION | REFUSED => Err(HandshakeError::Refused(get_text(stream).await?)),
+            REMOVED => Err(HandshakeError::Expelled(get_text(stream).await?)),
             _ => Err(HandshakeError::Foreign),
         }
     }
 
-    /// Reads a greeting of either version.
+    /// Reads a greeting.
     pub(super) async fn receive(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
         let mut magic = [0; 4];
         stream.read_exact(&mut magic).await?;
@@ -231,33 +220,20 @@ impl Handshake {
             return Err(HandshakeError::Foreign);
         }
         match stream.read_u16_le().await? {
-            FIRST => Handshake::receive_first(stream).await,
-            NEWEST => {
+            VERSION => {
                 let mut reader = Reader::new(get_counted(stream).await?);
                 Handshake::read(&mut reader).ok_or(HandshakeError::Foreign)
             }
             version => {
                 // Discard the rest: closing a socket with unread bytes resets it, and the refusal would be lost.
                 let _ = stream.read(&mut [0; 4 * TEXT_MAX]).await?;
-                Err(HandshakeError::Version(version))
+                // Up to version 3, the greeting and the peer protocol share their number.
+                Err(if version < VERSION { HandshakeError::TooOld(version) } else { HandshakeError::Version(version) })
             }
         }
     }
 
-    async fn receive_first(stream: &mut MaybeTls) -> Result<Handshake, HandshakeError> {
-        let purpose = Purpose::of(stream.read_u8().await?).ok_or(HandshakeError::Foreign)?;
-        let from = NodeId(stream.read_u64_le().await?);
-        let to = NodeId(stream.read_u64_le().await?);
-        let folder = stream.read_u64_le().await?;
-        let ensemble_id = stream.read_u64_le().await?;
-        let ensemble = get_text(stream).await?;
-        let name = get_text(stream).await?;
-        let address = get_text(stream).await?;
-        let release = Release::first();
-        Ok(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
-    }
-
-    /// Decodes a greeting of version 4. It ignores trailing fields of later releases.
+    /// Decodes a greeting. It ignores trailing fields of later releases.
     fn read(reader: &mut Reader) -> Option<Handshake> {
         let purpose = Purpose::of(reader.u8()?)?;
         let from = reader.node()?;
@@ -271,25 +247,24 @@ impl Handshake {
         Some(Handshake { ensemble, ensemble_id, from, to, purpose, folder, name, address, release })
     }
 
-    /// Accepts a greeting, in the version that the dialler used.
-    pub(super) async fn welcome(stream: &mut MaybeTls, greeted_by: &Release, own: &Release) -> io::Result<()> {
-        if greeted_by.newest == FIRST_VERSION {
-            stream.write_u8(WELCOME).await?;
-        } else {
-            let mut writer = Writer::default();
-            own.write(&mut writer);
-            let mut bytes = vec![TO_NEWEST + WELCOME];
-            put_counted(&mut bytes, writer);
-            stream.write_all(&bytes).await?;
-        }
+    /// Accepts a greeting.
+    pub(super) async fn welcome(stream: &mut MaybeTls, own: &Release) -> io::Result<()> {
+        let mut writer = Writer::default();
+        own.write(&mut writer);
+        let mut bytes = vec![WELCOME];
+        put_counted(&mut bytes, writer);
+        stream.write_all(&bytes).await?;
         stream.flush().await
     }
 
-    /// Refuses a greeting, with the reason. `first` selects the codes of version 3, which also serve for unknown
-    /// versions.
-    pub(super) async fn refuse(stream: &mut MaybeTls, problem: &HandshakeError, first: bool) -> io::Result<()> {
-        let code = if matches!(problem, HandshakeError::Removed(_)) { REMOVED } else { REFUSED };
-        let mut bytes = vec![if first { code } else { TO_NEWEST + code }];
+    /// Refuses a greeting, with the reason.
+    pub(super) async fn refuse(stream: &mut MaybeTls, problem: &HandshakeError) -> io::Result<()> {
+        let code = match problem {
+            HandshakeError::Version(_) | HandshakeError::TooOld(..VERSION) => OTHER_VERSION,
+            HandshakeError::Removed(_) => REMOVED,
+            _ => REFUSED,
+        };
+        let mut bytes = vec![code];
         put_text(&mut bytes, &problem.to_string());
         stream.write_all(&bytes).await?;
         stream.flush().await
@@ -439,16 +414,15 @@ mod tests {
     /// A failure of this test means that the wire format has changed incompatibly.
     #[test]
     fn the_wire_format_of_greetings_is_stable() {
-        let hex = |newest| -> String { greeting().encode(newest).iter().map(|byte| format!("{byte:02x}")).collect() };
+        let hex: String = greeting().encode().iter().map(|byte| format!("{byte:02x}")).collect();
         let numbers = "0100000000000000020000000000000004030000000000000201000000000000";
-        assert_eq!(hex(false), format!("434e434c030001{numbers}01006502006d310300683a31"));
         let texts = "0100000065020000006d3103000000683a31";
         let release = "030000000400000003000000312e300100000080";
-        assert_eq!(hex(true), format!("434e434c04004700000001{numbers}{texts}{release}"));
+        assert_eq!(hex, format!("434e434c04004700000001{numbers}{texts}{release}"));
     }
 
     /// Sends a greeting to a listener that runs `answer`.
-    async fn greet<F>(newest: bool, answer: fn(MaybeTls) -> F) -> Result<Release, HandshakeError>
+    async fn greet<F>(answer: fn(MaybeTls) -> F) -> Result<Release, HandshakeError>
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -456,47 +430,32 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let member = tokio::spawn(async move { answer(MaybeTls::Plain(listener.accept().await.unwrap().0)).await });
         let mut stream = MaybeTls::Plain(TcpStream::connect(address).await.unwrap());
-        let greeted = timeout(TEST_TIMEOUT, greeting().send(&mut stream, newest)).await.unwrap();
+        let greeted = timeout(TEST_TIMEOUT, greeting().send(&mut stream)).await.unwrap();
         timeout(TEST_TIMEOUT, member).await.unwrap().unwrap();
         greeted
     }
 
     #[tokio::test]
     async fn the_handshake_exchanges_both_releases() {
-        let welcomed = |newest| async move {
-            greet(newest, |mut stream| async move {
-                let received = Handshake::receive(&mut stream).await.unwrap();
-                let is_first = received.release.newest == FIRST_VERSION;
-                let release = if is_first { Release::first() } else { greeting().release };
-                assert_eq!(received, Handshake { release, ..greeting() });
-                Handshake::welcome(&mut stream, &received.release, &greeting().release).await.unwrap();
-            })
-            .await
-            .unwrap()
-        };
-        assert_eq!(welcomed(true).await, greeting().release);
-        assert_eq!(welcomed(false).await, Release::first(), "a greeting of version 3 has no release");
-    }
-
-    #[tokio::test]
-    async fn a_member_of_the_first_version_is_known_by_its_refusal() {
-        let refused = greet(true, |mut stream| async move {
-            // The oldest release treats an unknown version like this.
-            let mut begin = [0; 6];
-            stream.read_exact(&mut begin).await.unwrap();
-            assert_eq!(begin[4..], [4, 0]);
-            let _ = stream.read(&mut [0; 4 * TEXT_MAX]).await.unwrap();
-            let mut answer = vec![1];
-            put_text(&mut answer, "it speaks version 4 of the peer protocol, this member speaks 3");
-            stream.write_all(&answer).await.unwrap();
-            stream.flush().await.unwrap();
+        let welcomed = greet(|mut stream| async move {
+            assert_eq!(Handshake::receive(&mut stream).await.unwrap(), greeting());
+            Handshake::welcome(&mut stream, &greeting().release).await.unwrap();
         });
-        assert!(matches!(refused.await, Err(HandshakeError::Older(_))));
-        let removed = greet(true, |mut stream| async move {
+        assert_eq!(welcomed.await.unwrap(), greeting().release);
+
+        let removed = greet(|mut stream| async move {
             let received = Box::new(Handshake::receive(&mut stream).await.unwrap());
-            Handshake::refuse(&mut stream, &HandshakeError::Removed(received), false).await.unwrap();
+            Handshake::refuse(&mut stream, &HandshakeError::Removed(received)).await.unwrap();
         });
         assert!(matches!(removed.await, Err(HandshakeError::Expelled(reason)) if reason.contains("was removed")));
+    }
+
+    #[test]
+    fn a_peer_below_the_base_level_is_refused_by_a_cluster_of_any_level() {
+        let check = |newest| check_release(&FeatureLevel::default(), NodeId(2), &Release::own(&[], newest));
+        let refusal = check(10).unwrap_err().to_string();
+        assert!(refusal.contains("only peer protocol 10") && refusal.contains("replace them together"), "{refusal}");
+        assert!(check(11).is_ok());
     }
 
     #[tokio::test]

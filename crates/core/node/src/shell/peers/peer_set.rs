@@ -192,7 +192,7 @@ mod tests {
             folder: from,
             name: format!("m{from}"),
             address: format!("m{from}:7271"),
-            release: Release::first(),
+            release: Release::own(&[], member::release::NEWEST_VERSION),
         }
     }
 

@@ -2,12 +2,12 @@
 
 use axum::body::Bytes;
 use node::{Context, ProtocolId};
-use state::{Formats, LeaseId, Transaction};
+use state::{LeaseId, MAX_ROW_BYTES, Transaction};
 
+use super::DataUsage;
 use super::cutover::Cutover;
 use super::record::{Load, Phase, StagedLease, row_key, staged_count};
 use super::request::{Item, Report, Request};
-use super::{DataUsage, NEEDS_UPGRADE};
 use crate::decisions::{ALL_DATA, Decision, DecisionLog};
 use crate::live::decide::Importable;
 use crate::live::new_history;
@@ -18,9 +18,6 @@ pub(super) const HOLDS_DATA: &str = "the protocol holds data: add --replace to r
 
 pub(super) const GIVEN_UP: &str = "the load was given up, because another load of this protocol began or this one stood still for \
                                    a minute. It changed nothing";
-
-const RESET_NEEDS_UPGRADE: &str =
-    "--replace requires peer protocol 11: upgrade all members, and run `conclave upgrade finish`. Nothing was changed";
 
 /// Carries out a request, and returns the answer. After an error the caller rolls the transaction back.
 pub(in crate::live) fn decide(
@@ -36,9 +33,6 @@ pub(in crate::live) fn decide(
     let is_staging = |run| before.run == run && before.phase == Phase::Staging;
     match request {
         Request::Begin { run, may_replace, revision } if run != load.run && !load.phase.has_steps() => {
-            if !transaction.state().has_separate_histories() {
-                return Err(NEEDS_UPGRADE.to_owned());
-            }
             check_replace(transaction, protocol, target, may_replace)?;
             // The rows of an earlier command go first. This command asks again until they are gone.
             load = match load.phase {
@@ -75,9 +69,6 @@ pub(in crate::live) fn decide(
             load.staged_bytes = 0;
         }
         Request::Reset { run } if run != load.run && !load.phase.has_steps() => {
-            if transaction.state().formats() < Formats::Seventh {
-                return Err(RESET_NEEDS_UPGRADE.to_owned());
-            }
             if load.phase == Phase::Staging {
                 load.phase = Phase::Discarding;
             } else {
@@ -183,11 +174,6 @@ fn stage(
     let spec = spec.ok_or("the rows belong to another protocol: nothing was changed")?;
     let refused = |why: &str| format!("cannot load {} {}: {why}. Nothing was changed", spec.name, key.escape_ascii());
     super::cutover::numbers(row).row(spec, &[], &[]).map_err(|error| refused(&error.to_string()))?;
-    let formats = target.rules.formats_of(table, key, row.value());
-    if formats > transaction.state().formats() || !transaction.state().may_write(table) {
-        let why = "the backup has rows that older members cannot read";
-        return Err(format!("{why}: upgrade all members, and run `conclave upgrade finish`. Nothing was changed"));
-    }
     if row.modified() > revision {
         return Err(refused("the row is newer than the backup"));
     }
@@ -196,9 +182,8 @@ fn stage(
     }
     let staged_key = row_key(protocol, table, key);
     let bytes = staged_key.len() + row.encoded().len();
-    let limit = transaction.state().max_row_bytes();
-    if bytes > limit {
-        return Err(refused(&format!("the row has {bytes} bytes, the limit is {limit}")));
+    if bytes > MAX_ROW_BYTES {
+        return Err(refused(&format!("the row has {bytes} bytes, the limit is {MAX_ROW_BYTES}")));
     }
     transaction.put(IMPORTS, &staged_key, row.encoded(), LeaseId::NONE);
     Ok(())

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use node::{Context, Handle, NodeId, Protocol as _, ProtocolId, StreamId};
-use state::{Formats, Row, State};
+use state::{Row, State};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -72,8 +72,6 @@ fn version(state: &State, protocol: ProtocolId) -> Option<u64> {
 pub fn finish_in_backup(imports: &LiveImport, state: &mut State, protocol: ProtocolId) -> Result<(), String> {
     let step = Request::Step { bytes: u64::MAX }.encode(protocol);
     while Load::of(state, protocol).phase.is_closed() {
-        // Those of the ensemble that committed it: they allow its largest rows.
-        state.write_as(Formats::Fourth);
         let context = Context { random: node::random(), origin: NodeId(0), term: 0, expiry: None };
         let mut transaction = state.begin(state.time_milliseconds());
         let answer = imports.prepare(&context, &mut transaction, &step);

@@ -28,7 +28,7 @@ mod send;
 mod tests;
 
 use node::ProtocolId;
-use state::{Formats, State, TableId, TableSpec, Transaction};
+use state::{State, TableId, TableSpec, Transaction};
 
 pub use driver::{finish_in_backup, finish_loads};
 pub use guard::Guarded;
@@ -42,13 +42,6 @@ use super::{Stage, import_status};
 use crate::view::browser::restore::{SavedPage, SavedQuery};
 use crate::view::browser::{BrowseError, BrowseResult};
 
-/// The first version of the peer protocol whose members can load.
-pub const PEER_VERSION: u16 = 7;
-
-/// Why members of an older version cannot load.
-pub const NEEDS_UPGRADE: &str =
-    "a load requires peer protocol 7: upgrade all members, and run `conclave upgrade finish`. Nothing was changed";
-
 /// Rows and leases that one request handles at most.
 const ROWS_PER_REQUEST: usize = 1024;
 
@@ -61,11 +54,6 @@ pub trait LoadRules: Send + Sync {
 
     /// Changes the state of a backup before its rows are sent.
     fn adapt(&self, _backup: &mut State) {}
-
-    /// The formats from which on all members can read a row. An ensemble that writes older ones refuses the load.
-    fn formats_of(&self, _table: TableId, _key: &[u8], _value: &[u8]) -> Formats {
-        Formats::First
-    }
 
     /// The value to load in place of the backup's, given the ensemble's value of the same key: for numbers that must never fall.
     /// `None` leaves the backup as it is.

@@ -1,4 +1,4 @@
-//! Requests of a load and the leader's answers, as bytes, spelt as those of [live imports](crate::live::request). Older leaders refuse them.
+//! Requests of a load and the leader's answers, as bytes, spelt as those of [live imports](crate::live::request).
 //!
 //! ```text
 //! request  format (1), protocol (1), the task 4, kind (1), then

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use axum::body::Bytes;
 use node::{Context, NodeId, Protocol};
-use state::{Formats, History, LeaseId, Row};
+use state::{History, LeaseId, Row};
 
 use super::record::{Load, Phase, staged_count};
 use super::request::Request;
@@ -16,7 +16,7 @@ const OWN: ProtocolId = ProtocolId(1);
 const OTHER: ProtocolId = ProtocolId(2);
 static SPECS: [TableSpec; 3] = [
     TableSpec { id: TableId(0x10), name: "own", history: History::Kept },
-    TableSpec { id: TableId::LATE[0], name: "late", history: History::Unversioned },
+    TableSpec { id: TableId(0xd5), name: "settings", history: History::Unversioned },
     TableSpec { id: TableId(0x20), name: "other", history: History::Kept },
 ];
 const CONTEXT: Context = Context { random: 77, origin: NodeId(1), term: 1, expiry: None };
@@ -48,23 +48,16 @@ impl Protocol for Keys {
     }
 }
 
-/// Older members cannot read the key `modern`.
 struct Rules;
 
-impl LoadRules for Rules {
-    fn formats_of(&self, _: TableId, key: &[u8], _: &[u8]) -> Formats {
-        if key == b"modern" { Formats::Sixth } else { Formats::First }
-    }
-}
+impl LoadRules for Rules {}
 
 fn imports() -> LiveImport {
     LiveImport::new(&[Arc::new(Keys(OWN)), Arc::new(Keys(OTHER))]).with_rules(OWN, &Rules)
 }
 
 fn empty() -> State {
-    let mut state = State::new(&[&SPECS[..], &TABLES[..]].concat());
-    state.write_as(Formats::Fourth);
-    state
+    State::new(&[&SPECS[..], &TABLES[..]].concat())
 }
 
 fn write<T>(state: &mut State, write: impl FnOnce(&mut Transaction<'_>) -> T) -> T {
@@ -153,14 +146,12 @@ impl Target for Leader {
 }
 
 #[tokio::test]
-async fn a_reset_forgets_the_data_and_the_import_once_all_members_know_it() {
+async fn a_reset_forgets_the_data_and_the_import() {
     let leader = Leader::new(empty());
     leader.load(&filled("rehearsal", 2100, 10_000), false).await.unwrap();
     let mut state = leader.state();
     put(&mut state, OTHER, "neighbour", 6);
-    assert!(reset(&Leader::new(state.clone()), OWN).await.unwrap_err().contains("upgrade finish"));
 
-    state.write_as(Formats::Seventh);
     let leader = Leader::new(state.clone());
     reset(&leader, OWN).await.unwrap();
     let end = leader.state();
@@ -243,15 +234,12 @@ async fn a_lease_keeps_its_id_unless_the_ensemble_uses_it_for_other_rows() {
 }
 
 #[tokio::test]
-async fn a_load_is_refused_for_data_without_replace_and_before_an_upgrade() {
+async fn a_load_is_refused_for_data_without_replace() {
     let backup = filled("new", 3, 10);
-    let mut older = empty();
-    older.write_as(Formats::Third);
-    for (present, refusal) in [(filled("old", 1, 0), decide::HOLDS_DATA), (older, NEEDS_UPGRADE)] {
-        let leader = Leader::new(present.clone());
-        assert_eq!(leader.load(&backup, false).await.unwrap_err(), refusal);
-        assert_eq!(leader.state().hash(), present.hash());
-    }
+    let present = filled("old", 1, 0);
+    let leader = Leader::new(present.clone());
+    assert_eq!(leader.load(&backup, false).await.unwrap_err(), decide::HOLDS_DATA);
+    assert_eq!(leader.state().hash(), present.hash());
     // A client writes between the beginning and the commit.
     let leader = Leader::new(empty());
     leader.decide(&Request::Begin { run: 9, may_replace: false, revision: 1 }.encode(OWN));
@@ -291,22 +279,4 @@ fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() 
     }
     assert!(request::Report::read(&leader.decide(&Request::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
     assert_eq!(leader.state().hash(), hash);
-}
-
-#[tokio::test]
-async fn a_row_is_loaded_only_if_all_members_can_read_it() {
-    let mut backup = empty();
-    let mut upgraded = empty();
-    let older = Leader::new(empty());
-    put(&mut backup, OWN, "modern", 0);
-    assert!(older.load(&backup, false).await.unwrap_err().contains("older members cannot read"));
-    assert_eq!(rows(&older.state(), OWN), []);
-    upgraded.write_as(Formats::Sixth);
-    Leader::new(upgraded.clone()).load(&backup, false).await.unwrap();
-    write(&mut backup, |transaction| transaction.put(TableId::LATE[0], b"key", b"", LeaseId::NONE));
-    assert!(
-        Leader::new(upgraded.clone()).load(&backup, false).await.unwrap_err().contains("older members cannot read")
-    );
-    upgraded.enable_tables(|_| true);
-    Leader::new(upgraded).load(&backup, false).await.unwrap();
 }

@@ -126,6 +126,6 @@ proptest! {
 #[test]
 fn a_put_fits_a_row() {
     let of = |bytes: usize| PutRequest { key: Bytes::from("k"), value: vec![0; bytes].into(), ..PutRequest::default() };
-    assert_eq!(put(&of(MAX_LARGE_ROW_BYTES - 1)), Ok(()));
-    assert_eq!(put(&of(MAX_LARGE_ROW_BYTES)), Err(Refusal::RequestTooLarge));
+    assert_eq!(put(&of(MAX_ROW_BYTES - 1)), Ok(()));
+    assert_eq!(put(&of(MAX_ROW_BYTES)), Err(Refusal::RequestTooLarge));
 }

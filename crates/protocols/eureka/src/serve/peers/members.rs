@@ -1,6 +1,6 @@
-//! The search for members that do not replicate: they lack `eureka.peers`, or their release does. Knows no peer.
+//! The search for members that do not replicate: they lack `eureka.peers`. Knows no peer.
 //!
-//! Such a member passes no call on, and reads no list while it leads. An older leader also stores replicas as its own instances.
+//! Such a member passes no call on, and reads no list while it leads.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,9 +28,10 @@ async fn ask(shared: &Shared) {
     loop {
         let answers = shared.member.ask_members(TOPIC, Bytes::new(), TIMEOUT).all().await;
         let status = shared.member.status();
-        let lacking = status.members.iter().filter(|member| {
-            member.connected && matches!(answers.get(&member.id), Some(PeerAnswer::NotServed | PeerAnswer::TooOld))
-        });
+        let lacking = status
+            .members
+            .iter()
+            .filter(|member| member.connected && matches!(answers.get(&member.id), Some(PeerAnswer::NotServed)));
         // A member that starts connects before it answers, so one round proves nothing.
         let earlier = std::mem::replace(&mut suspects, lacking.map(|member| member.name.clone()).collect());
         // `conclave status` adds up the findings of all members, so only the first one has any.

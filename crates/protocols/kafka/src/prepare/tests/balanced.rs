@@ -2,7 +2,7 @@
 
 mod random;
 
-use state::{Formats, LeaseId};
+use state::LeaseId;
 
 use super::*;
 use crate::command::balance::{Advance, BalanceCommand, MOST_STEPS, PartitionAction, PartitionStep, Steps, outcomes};
@@ -244,7 +244,6 @@ fn new_partitions_avoid_draining_brokers_and_ignore_the_extra_replica_of_a_move(
 fn orders_work_before_the_first_broker_and_a_plan_ends_only_the_run_that_it_has_seen() {
     let (mut leader, _) = cluster();
     leader.state = State::new(&SPECS);
-    leader.state.write_as(Formats::Fifth);
     leader.set_balance("heal", "on");
     leader.set_balance("heal", "on");
     leader.order(BalanceCommand::Run);

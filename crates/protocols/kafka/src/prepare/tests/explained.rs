@@ -2,7 +2,6 @@
 
 use frontend::view::{Page, Resource, Value};
 use frontend::{Explanation, UnknownSubject};
-use state::Formats;
 
 use super::*;
 use crate::browser::lists::list;
@@ -16,7 +15,6 @@ const EVIDENCE: &str = "10.0.0.1:9092 refused 3 connections in a row";
 /// Three brokers under a leader that records its decisions.
 pub(super) fn recording() -> Leader {
     let mut leader = Leader::new(Rules::default(), CLUSTER);
-    leader.state.write_as(Formats::Fifth);
     for broker in 1..=3 {
         leader.start(broker);
     }
@@ -34,7 +32,7 @@ impl Leader {
 
     fn fence_command(&self, broker: i32) -> Command {
         let epoch = self.tables().broker(broker).unwrap().broker_epoch;
-        Command::Fence { broker, epoch, evidence: Some(EVIDENCE.into()) }
+        Command::Fence { broker, epoch, evidence: EVIDENCE.into() }
     }
 
     /// All items of a kind, in pages of two.

@@ -1,24 +1,17 @@
 //! Cordoned directories and ranges of addresses, which came with Kafka 4.3 and 4.4.
 
-use frontend::live::load::LoadRules as _;
 use kafka_protocol::messages::create_acls_request::AclCreation;
-use state::Formats;
 
 use super::*;
-use crate::prepare::load_rules::KafkaLoadRules;
 use crate::tables::{FEATURES, METADATA_VERSION, row_value};
 use crate::testing::requests::{configure, plan_topic, reassign, text, upgrade};
 
 const CORDONED: &str = "cordoned.log.dirs";
 
 fn of_release(first_release: &'static str) -> Leader {
-    with_formats(first_release, Formats::Seventh)
-}
-
-fn with_formats(first_release: &'static str, formats: Formats) -> Leader {
     let super_users = Some("User:admin".to_owned());
     let rules = Rules { first_release, authorization: Some(true), super_users, ..Rules::default() };
-    let mut leader = Leader::with_formats(rules, CLUSTER, formats);
+    let mut leader = Leader::new(rules, CLUSTER);
     for broker in 1..=3 {
         leader.start(broker);
     }
@@ -70,15 +63,8 @@ impl Leader {
 }
 
 #[test]
-fn a_level_that_an_older_member_would_not_obey_waits_for_the_end_of_the_upgrade() {
-    let mut leader = with_formats("4.4", Formats::Sixth);
-    assert_eq!(leader.tables().metadata_version(), 29);
-    let refusal = leader.ask(&upgrade(METADATA_VERSION, 33, 1)).error_message.unwrap();
-    assert!(refusal.contains("conclave upgrade finish"), "{refusal}");
-    let loaded = |level: i16| KafkaLoadRules.formats_of(FEATURES, METADATA_VERSION.as_bytes(), &row_value(&level));
-    assert_eq!([loaded(29), loaded(30)], [Formats::First, Formats::Seventh]);
-
-    leader.state.write_as(Formats::Seventh);
+fn the_newest_levels_can_be_reached_and_not_left() {
+    let mut leader = of_release("4.2");
     assert_eq!(leader.ask(&upgrade(METADATA_VERSION, 33, 1)).error_code, 0);
     assert_eq!(leader.ask(&upgrade("share.version", 2, 1)).error_code, 0);
     assert_ne!(leader.ask(&upgrade(METADATA_VERSION, 29, 2)).error_code, 0);

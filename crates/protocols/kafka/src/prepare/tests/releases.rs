@@ -45,7 +45,7 @@ impl Leader {
 #[test]
 fn a_new_cluster_begins_with_the_features_of_its_first_release() {
     for (release, level, features) in [("3.9", 21, 1), ("4.0", 25, 4), ("4.1", 27, 4), ("4.2", 29, 6), ("4.4", 33, 6)] {
-        let mut leader = Leader::with_formats(from_release(release), CLUSTER, state::Formats::Seventh);
+        let mut leader = Leader::new(from_release(release), CLUSTER);
         assert_eq!((leader.tables().metadata_version(), leader.tables().features().len()), (level, features));
         assert_eq!(leader.register_old(1) == 0, release == "3.9");
     }

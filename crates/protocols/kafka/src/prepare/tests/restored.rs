@@ -59,7 +59,7 @@ fn the_epochs_of_all_partitions_rise_once_though_the_leader_changes() {
     let quorum = leader.tables().quorum().unwrap();
     // Nothing else can be decided, and the log is that of the backup.
     let epoch = leader.tables().broker(2).unwrap().broker_epoch;
-    let others = [Command::Tick, Command::Fence { broker: 2, epoch, evidence: None }];
+    let others = [Command::Tick, Command::Fence { broker: 2, epoch, evidence: "refused".into() }];
     for command in others {
         assert!(matches!(leader.command(&command), Reply::Refused(_)), "{command:?}");
     }

@@ -45,11 +45,7 @@ fn ours() -> BTreeSet<String> {
     );
     lines.extend(NEW_RECORDS.iter().map(|level| format!("new records at {level}")));
     for release in RELEASES {
-        lines.extend(
-            first_features(release, state::Formats::Seventh)
-                .iter()
-                .map(|(name, level)| format!("release {release} {name} {level}")),
-        );
+        lines.extend(first_features(release).iter().map(|(name, level)| format!("release {release} {name} {level}")));
     }
 
     lines.extend(Record::KINDS.iter().map(|(number, name, version)| format!("record {number} {name} up to {version}")));

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use kafka_protocol::protocol::Request as Message;
-use state::Formats;
 
 use super::compare::records_of;
 use super::{CLUSTER, OracleResult, first_release};
@@ -80,7 +79,7 @@ impl OurController {
         let super_users = Some(format!("User:{ANONYMOUS}"));
         let rules =
             Rules { authorization: Some(true), super_users, first_release: first_release(seed), ..Rules::default() };
-        OurController { leader: Leader::with_formats(rules, CLUSTER, Formats::Seventh), next: 0 }
+        OurController { leader: Leader::new(rules, CLUSTER), next: 0 }
     }
 }
 

@@ -164,16 +164,6 @@ fn new_key(step: Step<'_>) -> BrowseResult<ConfigKey> {
 pub(super) async fn run(shared: &Shared, caller: &Caller, request: TaskRequest) -> BrowseResult<TaskResult> {
     let publication = confirmed(shared, caller, request, plan).await?;
     let key = publication.key.clone();
-    let wanted = publication.details.clone();
     config::publish_if_unchanged(shared, caller, publication).await?;
-    let stored = rows::config(&caller.member.view(), &key, &Variant::Formal).unwrap_or_default().details;
-    let is_kept = |wanted: &str, stored: &str| wanted.is_empty() && !stored.is_empty();
-    let mut result = leading_to(&key);
-    if is_kept(&wanted.config_tags, &stored.config_tags) || is_kept(&wanted.app_name, &stored.app_name) {
-        result.notices.push(Notice::warning(Text::new(
-            "The old tags or the old application stay: a leader of an older release cannot remove them. Finish the upgrade.",
-            "原有的标签或归属应用仍被保留：旧版本的领导者无法将其清除。请先完成升级。",
-        )));
-    }
-    Ok(result)
+    Ok(leading_to(&key))
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::Protocol as _;
 use resp::Value;
-use state::{Formats, Work};
+use state::Work;
 
 use super::{Bench, CONTEXT, FIRST, words};
 use crate::command;
@@ -76,7 +76,7 @@ fn a_fair_lock_with_the_most_waiters_serves_them_and_drops_them() {
     end";
     let mut lowered = Bench::new();
     lowered.redis.limits.max_work = 16_384;
-    for (bench, most) in [(Bench::new(), MOST), (lowered, 256), (Bench::with(Formats::Fifth), 128)] {
+    for (bench, most) in [(Bench::new(), MOST), (lowered, 256)] {
         let mut bench = fair_lock(bench, most);
         bench.refuses(&eval(ENQUEUE), "max_elements");
         assert_eq!((bench.eval(SERVE), bench.eval(drop_all)), (Value::Null, Value::Integer(0)));
@@ -124,20 +124,5 @@ fn all_permits_of_a_semaphore_expire_at_once() {
     assert!(work < 100, "{work}");
     let end = "return redis.call('zrem', 'permits', unpack(redis.call('zrangebyscore', 'permits', 0, 9)))";
     assert_eq!(bench.eval(end), Value::count(MOST));
-    bench.check_invariants();
-}
-
-#[test]
-fn a_queue_stays_in_one_row_until_the_upgrade_is_finished_and_it_grows() {
-    let mut bench = fair_lock(Bench::with(Formats::Fifth), 128);
-    assert!(bench.eval(ENQUEUE).as_error().unwrap().contains("128 until `conclave upgrade finish`"));
-    bench.redis.limits.max_elements = 129;
-    bench.run(&["RPUSH queue stated"]);
-    bench.redis.limits.max_elements = 0;
-    bench.state.write_as(Formats::Sixth);
-    bench.run(&["RPOP queue", "PEXPIRE queue 1000"]);
-    assert_eq!(bench.element_rows(), 0);
-    assert_eq!((bench.eval(ENQUEUE), bench.element_rows()), (Value::Null, 3 * 129));
-    assert_eq!((bench.ask("LINDEX queue 5"), bench.integer("PTTL queue")), (Value::bulk(thread(5)), 1000));
     bench.check_invariants();
 }

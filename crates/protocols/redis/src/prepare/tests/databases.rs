@@ -44,22 +44,6 @@ fn an_older_leader_knows_exactly_the_requests_of_database_0() {
 }
 
 #[test]
-fn a_request_for_a_database_that_is_not_enabled_changes_nothing() {
-    let mut bench = Bench::new();
-    bench.state.enable_tables(|_| false);
-    let before = bench.state.hash();
-    let script = "redis.pcall('select', 1) redis.call('set', 'a', 1)";
-    for request in [
-        command::single(database(1), words("SET a 1")),
-        command::exec(FIRST, ["SET b 1", "SELECT 1", "SET a 1"].map(words).into(), Vec::new()),
-        command::single(FIRST, vec!["EVAL".into(), script.into(), "0".into()]),
-    ] {
-        assert!(bench.request(&request).as_error().unwrap().contains("conclave upgrade finish"));
-        assert_eq!(bench.state.hash(), before);
-    }
-}
-
-#[test]
 fn an_expiry_and_a_watch_concern_the_key_of_one_database() {
     let mut bench = Bench::new();
     for number in [0, 1, 10] {

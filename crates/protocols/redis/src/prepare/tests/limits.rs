@@ -1,7 +1,7 @@
 //! Requests at and beyond each limit.
 
 use resp::Value;
-use state::{Formats, Work};
+use state::Work;
 
 use super::{Bench, FIRST, words};
 use crate::command;
@@ -55,11 +55,8 @@ fn a_holder_renews_and_releases_after_the_limits_were_lowered() {
 
 #[test]
 fn no_request_costs_much_more_than_the_limit_of_work() {
-    check_limit_of_work(Bench::with(Formats::Fifth), "LLEN list");
-    check_limit_of_work(Bench::new(), "LRANGE list 0 499");
-}
-
-fn check_limit_of_work(mut bench: Bench, read: &str) {
+    let mut bench = Bench::new();
+    let read = "LRANGE list 0 499";
     bench.redis.limits.max_elements = usize::MAX;
     let numbered = |count: usize| (0..count).map(|number| format!(" {number} {number}")).collect::<String>();
     bench.run(&[&format!("RPUSH list{}", " x".repeat(13_000)), &format!("SET {} v", "k".repeat(4000))]);

@@ -14,7 +14,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol as _};
 use resp::Value;
-use state::{Formats, LeaseId, State, Transaction};
+use state::{LeaseId, State, Transaction};
 
 use super::{Limits, Redis};
 use crate::command;
@@ -40,13 +40,7 @@ fn words(line: &str) -> Vec<Bytes> {
 
 impl Bench {
     fn new() -> Bench {
-        Bench::with(Formats::Sixth)
-    }
-
-    fn with(formats: Formats) -> Bench {
-        let mut state = State::new(&SPECS);
-        state.write_as(formats);
-        state.enable_tables(|_| true);
+        let state = State::new(&SPECS);
         Bench { redis: Redis { limits: Limits::default() }, follower: state.clone(), state, now: 1_000_000 }
     }
 

@@ -1,21 +1,18 @@
 //! Spread values: their rows, their end, and their replies beside those of values in one row.
 
-use frontend::live::load::LoadRules as _;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 use resp::Value;
-use state::Formats;
 
 use super::{Bench, FIRST, words};
 use crate::command::{self, Watch};
-use crate::prepare::load_rules::RedisLoadRules;
-use crate::tables::{ELEMENTS, FIRST_ELEMENT, KEYS, scan_key};
+use crate::tables::{ELEMENTS, FIRST_ELEMENT, KEYS};
 
 /// The hash `h`, the list `l` and the sorted set `z`, each with the one element `a`. They were large before.
-fn shrunk(formats: Formats) -> Bench {
-    let mut bench = Bench::with(formats);
+fn shrunk() -> Bench {
+    let mut bench = Bench::new();
     let others =
         |before: &str, after: &str| (0..9).map(|name| format!(" {before}{name:0200}{after}")).collect::<String>();
     bench.run(&[&format!("HSET h a 1{}", others("", " v")), &format!("HDEL h{}", others("", ""))]);
@@ -25,8 +22,8 @@ fn shrunk(formats: Formats) -> Bench {
 }
 
 #[test]
-fn the_format_of_spread_values_stays_and_no_older_cluster_loads_it() {
-    let bench = shrunk(Formats::Sixth);
+fn the_format_of_spread_values_stays() {
+    let bench = shrunk();
     let expected: [(&[u8], &[u8]); 4] = [
         (b"\x80\0\0\0\0\0\0\0\0a", b"\0\0\0\0\0\0\0\x011"),
         (b"\x80\0\0\0\0\0\0\x01\x01\x80\0\0\0\0\0\0\x01a", b""),
@@ -36,9 +33,7 @@ fn the_format_of_spread_values_stays_and_no_older_cluster_loads_it() {
     let mut rows = bench.state.prefix(ELEMENTS, FIRST_ELEMENT);
     for (key, value) in expected {
         assert_eq!(rows.next().map(|(key, row)| (key, row.value())), Some((key, value)));
-        assert_eq!(RedisLoadRules.formats_of(ELEMENTS, key, &[]), Formats::Sixth);
     }
-    assert_eq!(RedisLoadRules.formats_of(ELEMENTS, &scan_key(b"h"), b""), Formats::First);
     for (key, kind, id, insertions, bytes) in [(b"h", 4, 0, 10, 10), (b"l", 5, 1, 10, 5), (b"z", 6, 2, 0, 13)] {
         let numbers = [0, (1 << 63) + id, insertions, 1, bytes].map(u64::to_be_bytes);
         assert_eq!(bench.state.get(KEYS, key).unwrap().value(), [&[kind], numbers.as_flattened()].concat());
@@ -48,7 +43,7 @@ fn the_format_of_spread_values_stays_and_no_older_cluster_loads_it() {
 #[test]
 fn the_elements_end_with_their_key() {
     for end in [Some("DEL z"), Some("SET z text"), Some("PEXPIRE z 0"), Some("ZREM z a"), None] {
-        let mut bench = shrunk(Formats::Sixth);
+        let mut bench = shrunk();
         bench.run(&["PEXPIRE z 1000"]);
         match end {
             Some(line) => bench.run(&[line]),
@@ -61,7 +56,7 @@ fn the_elements_end_with_their_key() {
 
 #[test]
 fn a_change_of_one_element_stops_a_transaction_that_watches_its_key() {
-    let mut bench = shrunk(Formats::Sixth);
+    let mut bench = shrunk();
     for (key, change) in [("z", "ZINCRBY z 1 a"), ("h", "HSET h a 2")] {
         let watch = Watch::new(FIRST, key.into(), bench.state.revision());
         bench.run(&[change]);
@@ -118,8 +113,9 @@ proptest! {
 
     #[test]
     fn a_spread_value_answers_as_one_in_a_single_row(lines in vec(any_line(), 150)) {
-        let mut spread = shrunk(Formats::Sixth);
-        let mut packed = shrunk(Formats::Fifth);
+        let mut spread = shrunk();
+        let mut packed = Bench::new();
+        packed.run(&["HSET h a 1", "RPUSH l a", "ZADD z 2 a"]);
         for line in lines {
             prop_assert_eq!(spread.ask(&line).to_bytes(), packed.ask(&line).to_bytes(), "{}", line);
             for key in [b"h", b"l", b"z"] {

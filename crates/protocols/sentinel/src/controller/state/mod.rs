@@ -191,9 +191,6 @@ impl Controller {
     }
 
     pub(super) fn commit(&mut self, mut topology: Topology, records: Vec<Record>) {
-        if self.options.has_old_members {
-            topology.drop_health();
-        }
         topology.version = self.topology.version + 1;
         self.leadership.begin(self.turn, Some(topology.clone()));
         self.actions.push(Action::Commit(Box::new(Change { term: self.term, topology, records })));

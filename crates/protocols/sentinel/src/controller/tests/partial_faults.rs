@@ -95,18 +95,15 @@ fn expiries_do_not_keep_a_master_that_only_its_replicas_reach() {
 
 #[test]
 fn a_master_with_a_full_disk_is_replaced_by_a_replica_that_can_write() {
-    for (has_old_members, reason) in [(false, Reason::Unwritable), (true, Reason::Silent)] {
-        let mut world = World::new(2);
-        world.configure(|options| options.has_old_members = has_old_members);
-        world.servers[..2].iter_mut().for_each(|server| server.is_disk_full = true);
-        world.run(seconds(5));
-        assert_eq!(world.steps, 0);
-        world.until(seconds(2), |world| world.master() == 2);
-        world.settle();
-        assert_eq!((world.lost(), world.row.last_reason()), (0, reason));
-        assert!(world.recorded("answers PING with MISCONF") && world.row.replicas.iter().all(|one| one.is_down));
-        assert_eq!(world.row.replicas[1].has_late_clients, !has_old_members);
-    }
+    let mut world = World::new(2);
+    world.servers[..2].iter_mut().for_each(|server| server.is_disk_full = true);
+    world.run(seconds(5));
+    assert_eq!(world.steps, 0);
+    world.until(seconds(2), |world| world.master() == 2);
+    world.settle();
+    assert_eq!((world.lost(), world.row.last_reason()), (0, Reason::Unwritable));
+    assert!(world.recorded("answers PING with MISCONF") && world.row.replicas.iter().all(|one| one.is_down));
+    assert!(world.row.replicas[1].has_late_clients);
 }
 
 #[test]

@@ -80,7 +80,6 @@ impl World {
             replicas_max: 8,
             catch_up_timeout: seconds(2),
             forget_after: seconds(120),
-            has_old_members: false,
         };
         World {
             now: Duration::ZERO,

@@ -2,22 +2,21 @@
 
 use frontend::{DecisionRecord, UnknownSubject};
 use node::NodeId;
-use state::{Formats, LeaseId};
+use state::LeaseId;
 
 use super::fixture::Fixture;
-use crate::command::{Command, SessionBinding};
+use crate::command::SessionBinding;
 use crate::explain::explain;
 use crate::prepare::session::NODES_PER_STEP;
 use crate::tables::sessions::subject;
-use crate::tables::{DECISIONS, SESSIONS, Tree};
+use crate::tables::{DECISIONS, SESSIONS};
 use crate::wire::{OpCode, Writer};
 
 const EPHEMERAL: i32 = 1;
 
-/// A cluster that records decisions, a session from before that, and a newer one.
+/// A cluster with two sessions.
 fn recording() -> (Fixture, SessionBinding, SessionBinding) {
     let (mut fixture, older) = Fixture::new();
-    fixture.write_as(Formats::Fifth);
     let newer = fixture.open(6000).binding;
     (fixture, older, newer)
 }
@@ -55,7 +54,7 @@ fn an_expired_session_is_explained_by_its_timeout_its_last_member_and_its_nodes(
     assert_eq!(record.evidence, evidence);
     let ended = answer(&fixture, session);
     assert!(ended.contains("has ended") && ended.contains(evidence), "{ended}");
-    assert_eq!(fixture.state.len(SESSIONS), 1, "only the older session has a row");
+    assert_eq!(fixture.state.len(SESSIONS), 2, "only the other session and its owner have rows");
 }
 
 #[test]
@@ -66,7 +65,10 @@ fn a_closed_session_is_a_routine_record_and_takes_one_zxid() {
     assert_eq!(fixture.zxid, before + 1);
     let [record] = &records(&fixture, older.session)[..] else { panic!("one end has one record") };
     assert_eq!((&*record.action, &*record.cause, record.is_routine), ("closed", "the client closed the session", true));
-    assert_eq!(record.evidence, "timeout 4000 ms, last connection unknown, deleted no ephemeral nodes");
+    assert_eq!(
+        record.evidence,
+        "timeout 4000 ms, last connection from 10.0.0.7:40000 to member 1, deleted no ephemeral nodes"
+    );
 }
 
 #[test]
@@ -86,27 +88,6 @@ fn a_session_that_ends_in_steps_has_one_record() {
     assert!(record.evidence.contains("deleted 2001 ephemeral nodes: /0000é"), "{}", record.evidence);
     assert!(record.evidence.contains("é…, /0001é"), "{}", record.evidence);
     assert!(!answer(&fixture, binding.session).contains("still deleting"));
-}
-
-#[test]
-fn older_members_get_no_row_of_an_owner_and_may_send_no_address() {
-    let (mut fixture, older) = Fixture::new();
-    assert_eq!(fixture.state.len(SESSIONS), 1);
-    fixture.write_as(Formats::Fifth);
-    // The command of an older member ends behind the session.
-    let mut resume = Writer::new();
-    resume.int(2).int(4000).buffer(Some(&[7; 16])).long(older.session.0);
-    let client = "[::1]:1".parse().ok();
-    let newer = Command::Resume { session: older.session, timeout_milliseconds: 4000, password: [7; 16], client };
-    assert!(newer.encode().starts_with(resume.as_slice()), "an older leader reads the same fields");
-    assert_eq!(fixture.decide(resume.as_slice()).code, 0);
-    assert!(answer(&fixture, older.session).contains("Its last connection was to member 1."));
-
-    // A program without owners resumes the session.
-    fixture.write_as(Formats::Fourth);
-    fixture.resume(older.session, 4000, 7).unwrap();
-    assert_eq!(Tree(&fixture.state).session_owner(older.session), None);
-    assert_eq!(Tree(&fixture.state).sessions().collect::<Vec<_>>(), [older.session]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use node::{Context, NodeId, Protocol};
-use state::{Formats, LeaseId, State, Work};
+use state::{LeaseId, State, Work};
 
 use super::super::ZooKeeper;
 use crate::command::{AttachedSession, Command, CommandReply, SessionBinding};
@@ -83,12 +83,6 @@ impl Fixture {
         self.work = transaction.work();
         let delta = transaction.finish();
         self.follow(delta);
-    }
-
-    /// Changes the formats, as the end of an upgrade does.
-    pub(super) fn write_as(&mut self, formats: Formats) {
-        self.state.write_as(formats);
-        self.follower.write_as(formats);
     }
 
     /// Moves the revision ahead, as a decision of another protocol may.
@@ -185,7 +179,7 @@ impl Fixture {
                 assert!(tree.node(&path).is_some(), "{path} is gone, but its row in {table} is not");
             }
         }
-        let sessions = count(self.state.prefix(tables::SESSIONS, &[]));
+        let sessions = Tree(&self.state).sessions().count();
         let leases = self.state.leases().filter(|(_, lease)| lease.ttl_milliseconds > 0);
         assert_eq!(sessions, leases.count(), "every session is a lease, every lease a session");
     }

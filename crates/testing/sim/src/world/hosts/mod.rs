@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use log::memory::MemoryFile;
-use member::release::{FIRST_VERSION, NEWEST_VERSION, Release};
+use member::release::{NEWEST_VERSION, Release};
 use node::{
     DamagedSegments, DiskShortage, Event, Hub, IncomingSnapshot, Member, MemberAddress, NodeId, Options,
     PartialSnapshot, PeerKind, PeerMessage, Peers, Protocol, Published, RequestTag, ScrubRound, SnapshotRequest,
@@ -30,6 +30,9 @@ use crate::disk::{Disk, Written};
 use crate::invariants::{Observer, Verdict};
 use crate::plan::Plan;
 use crate::rng::Rng;
+
+/// The peer protocol of an imagined next release. Hosts upgrade to it from today's.
+pub(super) const NEXT_VERSION: u16 = NEWEST_VERSION + 1;
 
 /// The shortest and the longest time until a process restarts, in nanoseconds.
 pub(super) const DOWNTIME: (u64, u64) = (10 * MILLISECOND, 3 * SECOND);
@@ -184,7 +187,7 @@ impl Host {
             stuck_sync: 0,
             disk_full: false,
             killed_in_start: false,
-            peer_version: NEWEST_VERSION,
+            peer_version: NEXT_VERSION,
             present: founds,
             gone: false,
             kept: false,
@@ -199,7 +202,7 @@ impl Host {
 
     /// The release that the program reports in the handshake.
     pub(super) fn release(&self, protocols: &[Arc<dyn Protocol>]) -> Release {
-        if self.peer_version == FIRST_VERSION { Release::first() } else { Release::own(protocols, self.peer_version) }
+        Release::own(protocols, self.peer_version)
     }
 
     /// Whether the host is available for a new member.

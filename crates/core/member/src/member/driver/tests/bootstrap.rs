@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use raft::NodeId;
 
-use super::upgrade::introduce;
 use super::{Ask, Ensemble, Event, Limits, MILLISECOND, Seat, Timing};
 use crate::Members;
-use crate::release::{FIRST_VERSION, NEWEST_VERSION};
 
 const WAIT: Duration = Duration::from_secs(5);
 const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -132,31 +130,4 @@ fn a_first_leader_greets_without_the_number_of_the_ensemble_until_it_is_committe
     ensemble.pass(WAIT);
     let number = ensemble.seat(first).member.cluster.state.ensemble_id();
     assert!(number != 0 && ALL.iter().all(|id| greeted(&ensemble, *id) == number));
-}
-
-#[test]
-fn a_new_ensemble_begins_at_the_level_of_its_founders() {
-    let levels = |ensemble: &Ensemble| ALL.map(|id| ensemble.seat(id).member.cluster.state.level().version);
-    for (old, level) in [(None, NEWEST_VERSION), (Some(ALL[0]), FIRST_VERSION)] {
-        let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
-        introduce(&mut ensemble, old);
-        // The member that poses as old must not lead, because it runs the current code.
-        ensemble.step(ALL[0], Event::PeerHasData { peer: ALL[1], has_data: true });
-        ensemble.connect(&ALL);
-        ensemble.pass(WAIT);
-        assert_eq!(levels(&ensemble), [level; 3]);
-        assert_eq!(
-            ensemble.seat(ALL[1]).member.cluster.state.members().version,
-            1,
-            "the founding and the rise are one change"
-        );
-    }
-
-    let mut ensemble = two_of_three(false);
-    introduce(&mut ensemble, None);
-    ensemble.pass(WAIT * 2);
-    assert_eq!(levels(&ensemble), [NEWEST_VERSION, NEWEST_VERSION, FIRST_VERSION], "a quorum is enough");
-    ensemble.cut(ALL[2], false);
-    ensemble.pass(WAIT);
-    assert_eq!(levels(&ensemble), [NEWEST_VERSION; 3]);
 }

@@ -1,35 +1,14 @@
-//! Tests of the decision log. Records begin after an upgrade, ignore a full quota or disk, and stay out of the diary.
+//! Tests of the decision log. Records ignore a full quota or disk, and stay out of the diary.
 
 use std::time::Duration;
 
-use super::upgrade::introduce;
 use super::{Ask, DiaryKind, Ensemble, Event, Limits, TABLE};
 use crate::member::DiskShortage;
-
-fn upgraded(members: u64, limits: Limits) -> Ensemble {
-    let mut ensemble = Ensemble::new(members, Limits { upgrade_settle: Duration::ZERO, ..limits });
-    introduce(&mut ensemble, None);
-    ensemble.pass(Duration::from_secs(1));
-    ensemble
-}
 
 /// The number of records on each member.
 fn records(ensemble: &mut Ensemble) -> Vec<usize> {
     ensemble.pass(Duration::from_secs(1));
     ensemble.seats.values().map(|seat| seat.member.machine.state().decisions(TABLE).count()).collect()
-}
-
-#[test]
-fn no_decision_is_recorded_while_members_can_go_back_to_an_older_release() {
-    let settle = Duration::from_secs(60);
-    let mut ensemble = Ensemble::new(3, Limits { upgrade_settle: settle, ..Limits::default() });
-    for (old, time, expected) in [(Some(ensemble.follower()), 2 * settle, 0), (None, settle / 2, 0), (None, settle, 1)]
-    {
-        introduce(&mut ensemble, old);
-        ensemble.pass(time);
-        ensemble.done(ensemble.leader(), &Ask::Record);
-        assert_eq!(records(&mut ensemble), [expected; 3]);
-    }
 }
 
 #[test]
@@ -41,7 +20,7 @@ fn the_first_decision_of_a_new_ensemble_is_recorded() {
 
 #[test]
 fn a_record_is_not_refused_by_a_full_quota_or_a_full_disk() {
-    let mut ensemble = upgraded(1, Limits { quota_hard_bytes: 2, quota_soft_bytes: 1, ..Limits::default() });
+    let mut ensemble = Ensemble::new(1, Limits { quota_hard_bytes: 2, quota_soft_bytes: 1, ..Limits::default() });
     let own = ensemble.leader();
     ensemble.done(own, &Ask::Essential(b"a"));
     ensemble.done(own, &Ask::Record);
@@ -54,7 +33,7 @@ fn a_record_is_not_refused_by_a_full_quota_or_a_full_disk() {
 
 #[test]
 fn the_diary_keeps_its_elections_through_100_000_recorded_expiries() {
-    let mut ensemble = upgraded(1, Limits { decision_records: 500, ..Limits::default() });
+    let mut ensemble = Ensemble::new(1, Limits { decision_records: 500, ..Limits::default() });
     let own = ensemble.leader();
     let before = ensemble.seat(own).diary.len();
     for _ in 0..100 {

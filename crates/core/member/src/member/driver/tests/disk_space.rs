@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use raft::NodeId;
 
-use super::upgrade::introduce;
 use super::{Answer, Ask, DiaryKind, Ensemble, Event, Failure, Limits};
 use crate::member::DiskShortage;
 use crate::{DiskSpace, DiskUsage, PeerMessage, Reason};
@@ -232,7 +231,6 @@ const SEGMENT: u64 = 160_000;
 fn with_small_segments(members: u64) -> Ensemble {
     let limits = Limits { segment_bytes: SEGMENT, upgrade_settle: Duration::ZERO, ..Limits::default() };
     let mut ensemble = Ensemble::new(members, limits);
-    introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
     ensemble
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::upgrade::{ask_annex, introduce};
+use super::upgrade::ask_annex;
 use super::{ANNEX_TABLE, Ask, Ensemble, Limits, NodeId, TABLE};
 
 fn fill(ensemble: &mut Ensemble, own: NodeId, count: u64) {
@@ -101,7 +101,6 @@ fn the_writes_of_one_protocol_never_compact_another() {
     let by_count = Limits { history_revisions: 10, ..Limits::default() };
     for limits in [by_bytes, by_count] {
         let mut ensemble = Ensemble::new(3, limits);
-        introduce(&mut ensemble, None);
         let leader = ensemble.leader();
         let old = annex(&mut ensemble, leader);
         annex(&mut ensemble, leader);
@@ -283,7 +282,6 @@ fn the_smallest_machine_bounds_the_young_history() {
     let limits = Limits { history_bytes: 20_000, short_history_bytes: 0, ..Limits::default() };
     let limits = Limits { young_history: Duration::from_secs(300), upgrade_settle: Duration::ZERO, ..limits };
     let mut ensemble = Ensemble::new(3, limits);
-    introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
     let small = ensemble.follower();
     ensemble.seats.get_mut(&small).expect("the member exists").member.environment.options.limits.machine_bytes =

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use raft::NodeId;
 
-use super::upgrade::introduce;
 use super::{Answer, Ask, Ensemble, Event, Limits, RequestTag};
 use crate::join::{JoinAnswer, JoinRequest};
 
@@ -54,20 +53,6 @@ fn only_a_silent_member_at_the_same_address_is_replaced() {
         JoinAnswer::Adding,
         "the first request has removed the silent member"
     );
-}
-
-#[test]
-fn no_member_joins_while_a_release_without_member_numbers_runs() {
-    let mut ensemble = three();
-    let old = ensemble.follower();
-    introduce(&mut ensemble, Some(old));
-    let mut request = request_of(&ensemble, old);
-    request.member.name = "m4".into();
-    request.member.peer = "m4:7271".into();
-    for number in [4, 0x1_0004] {
-        request.member.id = NodeId(number);
-        assert!(waits_with(&retry_join(&mut ensemble, &request), "too old"));
-    }
 }
 
 #[test]

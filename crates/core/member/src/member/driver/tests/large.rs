@@ -84,7 +84,7 @@ fn a_large_deletion_takes_many_turns_and_is_atomic_on_all_members() {
         }
         assert!(turns < 10 * TURNS, "the deletion ends");
     }
-    assert!(turns > 2 * TURNS, "the leader and then the others take {TURNS} turns each, not {turns} in all");
+    assert!(turns > TURNS, "each member takes {TURNS} turns, not {turns}");
     assert_eq!(ensemble.answers.remove(&900), done());
     ensemble.pass(Duration::from_secs(1));
     assert!(seen.is_subset(&[0, 1, ROWS].into()), "a partial deletion was visible: {seen:?}");

@@ -6,9 +6,7 @@ use raft::{Fetch, Index, NodeId, Reader, Recovered, Write};
 use state::{Damage, State};
 
 use super::membership::remove;
-use super::upgrade::introduce;
-use super::{Ask, DiaryKind, Ensemble, Event, Limits, SPECS, TABLE, protocols};
-use crate::release::{HELD_VERSION, Release};
+use super::{Ask, DiaryKind, Ensemble, Event, Limits, SPECS, TABLE};
 use crate::{Batch, PeerMessage};
 
 const KEPT: usize = 8_000;
@@ -55,9 +53,7 @@ fn fail_stalled_read(ensemble: &mut Ensemble, id: NodeId) -> String {
 
 /// Three members that keep little of the log in memory.
 fn ensemble(limits: Limits) -> Ensemble {
-    let mut ensemble = Ensemble::new(3, Limits { log_memory_bytes: KEPT as u64, ..limits });
-    introduce(&mut ensemble, None);
-    ensemble
+    Ensemble::new(3, Limits { log_memory_bytes: KEPT as u64, ..limits })
 }
 
 /// Logs about three times [`KEPT`] bytes. In the tests of `catch_up`, that causes about six snapshots.
@@ -101,7 +97,6 @@ fn entries_on_all_disks_leave_memory_and_a_member_that_was_away_is_served_from_t
     write(&mut ensemble);
     assert!((1..=3).all(|id| bytes_in_memory(&ensemble, NodeId(id)) < 2 * KEPT), "a dead member takes no memory");
     ensemble.cut(away, false);
-    introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(2));
     assert_eq!(hash(&ensemble, away), hash(&ensemble, leader));
     assert!(ensemble.seats.values().all(|seat| seat.snapshot_attempts.is_empty()), "no member needs a snapshot");
@@ -198,25 +193,6 @@ fn a_new_leader_reads_no_log_for_a_member_that_has_it() {
             && ensemble.seat(away).member.machine.applied() == ensemble.seat(leader).member.machine.applied()
     );
     assert_eq!(log(&mut ensemble, leader).reads, 0);
-}
-
-#[test]
-fn only_releases_that_support_the_held_message_receive_it() {
-    for version in [HELD_VERSION - 1, HELD_VERSION] {
-        let mut ensemble = ensemble(Limits::default());
-        let leader = ensemble.leader();
-        let old = ensemble.follower();
-        ensemble.step(leader, Event::PeerRelease { peer: old, release: Release::own(&protocols(), version) });
-        ensemble.done(leader, &Ask::Put(b"first", 8));
-        let durable = ensemble.seat(old).durable;
-        ensemble.paused.insert(old, Vec::new());
-        write(&mut ensemble);
-        let held = ensemble.paused[&old].iter().filter_map(|event| match event {
-            Event::Peer { message: PeerMessage::Held { index }, .. } => Some(*index),
-            _ => None,
-        });
-        assert_eq!(held.max(), (version == HELD_VERSION).then_some(durable));
-    }
 }
 
 #[test]

@@ -9,7 +9,6 @@ use state::State;
 use super::{Answer, Ensemble, Event, Limits, Member, RequestTag, SPECS, protocols};
 use crate::clock::Monotonic;
 use crate::member::PeerKind;
-use crate::release::{QUESTIONS_VERSION, Release};
 use crate::roster::Roster;
 use crate::{DiaryKind, Failure, MemberAddress, MembershipChange, Refused, Timing, restored};
 
@@ -276,10 +275,6 @@ fn a_preferred_member_that_gives_way_leads_again_only_when_it_is_fit() {
     let change =
         MembershipChange::Update { id: preferred, name: None, peer: None, client: BTreeMap::new(), priority: Some(1) };
     ensemble.step(preferred, Event::Change { tag: RequestTag(1), change });
-    for peer in [1, 2, 3].map(NodeId).into_iter().filter(|peer| *peer != preferred) {
-        let release = Release { newest: QUESTIONS_VERSION, ..Release::first() };
-        ensemble.step(preferred, Event::PeerRelease { peer, release });
-    }
     ensemble.step(preferred, Event::Unfit(true));
     ensemble.pass(Duration::from_secs(1));
     ensemble.step(preferred, Event::GiveWay { to: other, why: "cannot reach a server".into() });

@@ -50,8 +50,8 @@ use crate::{
 const MILLISECOND: u64 = 1_000_000;
 
 const TABLE: TableId = TableId(0x10);
-/// A table that the first release lacks.
-const ANNEX_TABLE: TableId = TableId(0x80);
+/// A table that the base level lacks.
+const ANNEX_TABLE: TableId = TableId(0xf1);
 const SPECS: [TableSpec; 2] = [
     TableSpec { id: TABLE, name: "shelf", history: History::Kept },
     TableSpec { id: ANNEX_TABLE, name: "annex", history: History::Kept },

@@ -8,7 +8,6 @@ use state::LeaseId;
 
 use super::MILLISECOND;
 use super::state_repair::damage;
-use super::upgrade::introduce;
 use super::warm_up::turn;
 use super::{ANNEX, ANNEX_TABLE, Answer, Ask, Ensemble, Event, Limits, NodeId, RequestTag, SHELF, TABLE};
 use crate::{DiaryKind, Failure, ProtocolId, ProtocolWork, Reason, StreamId, Timing};
@@ -26,7 +25,6 @@ fn limits() -> Limits {
 /// Three members of this release, on which both protocols have rows.
 fn with_two_protocols(limits: Limits) -> Ensemble {
     let mut ensemble = Ensemble::new(3, limits);
-    introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
     ensemble.done(ensemble.leader(), &Ask::Spread(ROWS));
     let first = post_to(&mut ensemble, ANNEX, 0, Bytes::from_static(b"first"));
@@ -173,7 +171,6 @@ fn a_follower_keeps_its_branch_when_the_next_delta_is_announced_before_the_commi
 #[test]
 fn a_paused_follower_does_not_delay_a_deletion_for_which_all_protocols_wait() {
     let mut ensemble = Ensemble::new(3, limits());
-    introduce(&mut ensemble, None);
     ensemble.pass(Duration::from_secs(1));
     let fill = post(&mut ensemble, 1, &Ask::Fill(100));
     assert_eq!(wait(&mut ensemble, fill).0, done());

@@ -6,16 +6,14 @@ use raft::{Lane, NodeId};
 use state::State;
 
 use super::{Ask, Ensemble, Event, Failure, Limits, Member, SPECS, protocols};
-use crate::release::{NEWEST_VERSION, Release};
 use crate::{DiaryKind, FindingKind, PeerMessage, ProgressReport, Reason, Status};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PUT: Ask<'static> = Ask::Put(b"key", 8);
 
-/// Starts members that know each other's release. The first returned ID is the leader's.
+/// Starts members. The first returned ID is the leader's.
 fn start<const N: usize>() -> (Ensemble, [NodeId; N]) {
     let mut ensemble = Ensemble::new(N as u64, Limits::default());
-    ensemble.announce_releases();
     ensemble.pass(SECOND);
     let mut ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
     ids.sort_by_key(|id| *id != ensemble.leader());
@@ -23,15 +21,6 @@ fn start<const N: usize>() -> (Ensemble, [NodeId; N]) {
 }
 
 impl Ensemble {
-    fn announce_releases(&mut self) {
-        let ids: Vec<NodeId> = self.seats.keys().copied().collect();
-        for &id in &ids {
-            for &peer in ids.iter().filter(|peer| **peer != id) {
-                self.step(id, Event::PeerRelease { peer, release: Release::own(&protocols(), NEWEST_VERSION) });
-            }
-        }
-    }
-
     fn shown(&self, id: NodeId) -> &Status {
         self.seat(id).status.as_ref().unwrap()
     }
@@ -142,7 +131,6 @@ fn a_follower_without_entries_shows_no_leader_until_it_has_caught_up() {
         // A new connection is no progress.
         ensemble.cut(follower, true);
         ensemble.cut(follower, false);
-        ensemble.announce_releases();
         ensemble.pass(SECOND);
     }
     assert_eq!(ensemble.found_by(leader), [(follower, FindingKind::GetsNoEntries), (follower, FindingKind::Behind)]);
@@ -216,14 +204,21 @@ fn a_clock_is_named_only_if_it_differs_for_long() {
     let mut ensemble = Ensemble::new(3, Limits::default());
     let leader = ensemble.leader();
     let from = ensemble.follower();
-    for _ in 0..3 {
-        assert_eq!(ensemble.found_by(leader), []);
+    let skews = |ensemble: &Ensemble| {
+        let findings = ensemble.found_by(leader).into_iter();
+        findings.filter(|(_, kind)| matches!(kind, FindingKind::ClockSkew { .. })).collect::<Vec<_>>()
+    };
+
+    // Only the reports below arrive.
+    ensemble.silence(from);
+    for tenths in 0..60 {
+        assert!(tenths >= 50 || skews(&ensemble).is_empty());
         let unix_milliseconds = ensemble.now.unix_milliseconds - 60_001;
         let message = PeerMessage::Progress(ProgressReport { unix_milliseconds, ..ProgressReport::default() });
         ensemble.step(leader, Event::Peer { from, message });
-        ensemble.pass(2 * SECOND);
+        ensemble.pass(SECOND / 10);
     }
-    assert_eq!(ensemble.found_by(leader), [(from, FindingKind::ClockSkew { ahead_seconds: -60 })]);
+    assert_eq!(skews(&ensemble), [(from, FindingKind::ClockSkew { ahead_seconds: -60 })]);
 }
 
 #[test]
@@ -234,7 +229,6 @@ fn frequent_elections_are_named_until_they_end() {
         let leader = ensemble.leader();
         for is_away in [true, false] {
             ensemble.cut(leader, is_away);
-            ensemble.announce_releases();
             ensemble.pass(SECOND);
         }
     }

@@ -85,7 +85,6 @@ fn leases_count_until_they_end() {
 /// Three members that know that all of them have the second protocol.
 fn with_both_protocols(limits: Limits) -> Ensemble {
     let mut ensemble = Ensemble::new(3, Limits { upgrade_settle: std::time::Duration::ZERO, ..limits });
-    super::upgrade::introduce(&mut ensemble, None);
     ensemble.pass(std::time::Duration::from_secs(2));
     ensemble
 }

@@ -3,31 +3,50 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::NodeId;
-use state::{Delta, State};
+use raft::{Input, NodeId};
+use state::State;
 
 use super::{ANNEX, ANNEX_TABLE, Ask, Ensemble, SPECS, STREAM, protocols};
 use crate::member::{Answer, Event, RequestTag};
-use crate::release::{NEWEST_VERSION, Release};
-use crate::{Failure, Limits, ProtocolName, Reason, Timing};
+use crate::release::{BASE_VERSION, FeatureLevel, NEWEST_VERSION, Release};
+use crate::roster::Roster;
+use crate::{DiaryKind, Failure, Limits, ProtocolName, Reason, Timing, UpgradeStage};
 
 const SETTLE: Duration = Duration::from_secs(60);
+const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+/// The peer protocol of an imagined next release, which also brings the second protocol.
+const NEXT_VERSION: u16 = NEWEST_VERSION + 1;
 
-/// Three members, of which a follower runs the first release.
-fn mixed() -> Ensemble {
-    let mut ensemble = Ensemble::new(3, Limits { upgrade_settle: SETTLE, ..Limits::default() });
-    let old = ensemble.follower();
-    introduce(&mut ensemble, Some(old));
+fn old_release() -> Release {
+    Release::own(&protocols()[..1], NEWEST_VERSION)
+}
+
+/// Three members of the next release, of which `old` pose as today's at the founding.
+fn founded(old: &[NodeId]) -> Ensemble {
+    let mut ensemble = Ensemble::apart(3, Limits { upgrade_settle: SETTLE, ..Limits::default() }, Timing::default());
+    for id in ALL {
+        ensemble.seats.get_mut(&id).unwrap().member.environment.options.peer_version = NEXT_VERSION;
+        ensemble.wipe(id);
+    }
+    introduce(&mut ensemble, old);
+    ensemble.connect(&ALL);
+    ensemble.pass(Duration::from_secs(10));
     ensemble
 }
 
-/// Reports each member's release to all others. `old` poses as the first release.
-pub(super) fn introduce(ensemble: &mut Ensemble, old: Option<NodeId>) {
-    let ids: Vec<NodeId> = ensemble.seats.keys().copied().collect();
-    for &one in &ids {
-        for &peer in ids.iter().filter(|peer| **peer != one) {
-            let own = Release::own(&protocols(), NEWEST_VERSION);
-            let release = if old == Some(peer) { Release::first() } else { own };
+/// An ensemble in the middle of an upgrade: a follower still runs today's release.
+fn mixed() -> Ensemble {
+    let mut ensemble = founded(&ALL);
+    let old = ensemble.follower();
+    introduce(&mut ensemble, &[old]);
+    ensemble
+}
+
+/// Reports each member's release to all others.
+fn introduce(ensemble: &mut Ensemble, old: &[NodeId]) {
+    for one in ALL {
+        for peer in ALL.into_iter().filter(|peer| *peer != one) {
+            let release = if old.contains(&peer) { old_release() } else { Release::own(&protocols(), NEXT_VERSION) };
             ensemble.step(one, Event::PeerRelease { peer, release });
         }
     }
@@ -56,41 +75,55 @@ fn level(ensemble: &Ensemble, id: NodeId) -> u16 {
     ensemble.seat(id).member.cluster.state.level().version
 }
 
-/// The format version of the last delta in a member's log.
-fn delta_version(ensemble: &Ensemble, id: NodeId) -> u8 {
-    let entries = ensemble.seat(id).member.raft().entries_after(raft::Index::ZERO);
-    let batches = entries.filter_map(|(_, entry)| match &entry.body {
-        raft::Body::Command(batch) => batch.deltas().last().cloned(),
-        _ => None,
-    });
-    let last = batches.last().expect("the log holds a delta");
-    Delta::decode(&last).expect("the delta is valid");
-    last[0]
+fn stage(ensemble: &Ensemble, id: NodeId) -> UpgradeStage {
+    ensemble.seat(id).member.status().upgrade
 }
 
 #[test]
-fn the_level_rises_by_itself_once_all_members_understood_it_for_long_enough() {
+fn a_new_ensemble_begins_at_the_level_of_its_founders() {
+    for (old, expected) in [(&[][..], NEXT_VERSION), (&ALL, NEWEST_VERSION)] {
+        let ensemble = founded(old);
+        assert_eq!(ALL.map(|id| level(&ensemble, id)), [expected; 3]);
+        let members = ensemble.seat(ALL[1]).member.cluster.state.members();
+        assert_eq!(members.version, 1, "the founding and the rise are one change");
+        assert!(ensemble.diary_lines(ALL[1], DiaryKind::Upgrade).is_empty());
+    }
+}
+
+#[test]
+fn an_upgrade_finishes_by_itself_at_the_time_that_the_leader_tells() {
     let mut ensemble = mixed();
     let leader = ensemble.leader();
-    ensemble.done(leader, &Ask::Put(b"a", 8));
     ensemble.pass(2 * SETTLE);
-    assert_eq!(
-        (level(&ensemble, leader), delta_version(&ensemble, leader)),
-        (3, 2),
-        "one member is of the first release"
-    );
+    assert!(matches!(stage(&ensemble, leader), UpgradeStage::Waits(_)), "one member is old");
 
-    introduce(&mut ensemble, None);
-    ensemble.pass(SETTLE / 2);
-    assert_eq!(level(&ensemble, leader), 3, "a downgrade is still possible");
-    ensemble.pass(SETTLE);
-    for id in [1, 2, 3].map(NodeId) {
-        assert_eq!((level(&ensemble, id), delta_version(&ensemble, id)), (NEWEST_VERSION, 6));
-        let backup = ensemble.seat(id).member.published().state.snapshot().next().unwrap();
-        assert_eq!(backup[17], 4, "older releases refuse the backup of any member by its version");
-        let peers = ensemble.seat(id).member.peers();
-        assert!(peers.level.check(&Release::first()).is_err(), "an older release is refused");
+    introduce(&mut ensemble, &[]);
+    ensemble.pass(Duration::from_secs(1));
+    let told = stage(&ensemble, leader).finishes_unix_milliseconds().expect("the leader counts");
+    assert_eq!(stage(&ensemble, ensemble.follower()), UpgradeStage::Ready { finishes_unix_milliseconds: None });
+    let left = Duration::from_millis(told - ensemble.now.unix_milliseconds);
+    assert!((SETTLE - Duration::from_secs(1)..=SETTLE).contains(&left), "{left:?}");
+    ensemble.pass(left - Duration::from_millis(20));
+    assert_eq!(level(&ensemble, leader), NEWEST_VERSION, "a downgrade is still possible");
+
+    ensemble.pass(Duration::from_secs(1));
+    for id in ALL {
+        let seat = ensemble.seat(id);
+        assert_eq!(stage(&ensemble, id), UpgradeStage::Finished);
+        assert!(seat.member.peers().level.check(&old_release()).is_err(), "an older release is refused");
+        assert!(seat.diary.iter().any(|entry| entry.is_warning() && entry.text.contains("the upgrade is finished")));
     }
+}
+
+#[test]
+fn the_timer_of_an_upgrade_stops_while_a_member_is_away() {
+    let mut ensemble = mixed();
+    introduce(&mut ensemble, &[]);
+    ensemble.pass(SETTLE / 2);
+    ensemble.cut(ensemble.follower(), true);
+    ensemble.pass(2 * SETTLE);
+    assert_eq!(level(&ensemble, ensemble.leader()), NEWEST_VERSION);
+    assert_eq!(stage(&ensemble, ensemble.leader()).finishes_unix_milliseconds(), None);
 }
 
 #[test]
@@ -101,89 +134,60 @@ fn an_upgrade_is_finished_once_no_member_is_older() {
         let Ok(Answer::Refused(reason)) = &refused else { panic!("{refused:?}") };
         assert!(reason.to_string().contains("Upgrade all members first"), "{reason}");
     }
-    introduce(&mut ensemble, None);
+    introduce(&mut ensemble, &[]);
     let follower = ensemble.follower();
     assert!(matches!(finish(&mut ensemble, follower), Ok(Answer::Changed { .. })));
-    assert_eq!(level(&ensemble, follower), NEWEST_VERSION);
+    assert_eq!(level(&ensemble, follower), NEXT_VERSION);
     let members = ensemble.seat(follower).member.cluster.state.members();
     assert!(members.list.iter().all(|member| member.release == env!("CARGO_PKG_VERSION")), "{members:?}");
     // A restarted member recovers the level from its log.
     ensemble.restart();
     ensemble.pass(Duration::from_secs(5));
-    assert!([1, 2, 3].map(NodeId).iter().all(|id| level(&ensemble, *id) == NEWEST_VERSION));
+    assert!(ALL.iter().all(|id| level(&ensemble, *id) == NEXT_VERSION));
 }
 
 #[test]
-fn a_new_table_is_used_once_all_members_have_it_and_requests_keep_their_order() {
+fn no_request_of_a_client_finishes_an_upgrade() {
     let mut ensemble = mixed();
+    introduce(&mut ensemble, &[]);
+    let leader = ensemble.leader();
     let follower = ensemble.follower();
     let refused = ask_annex(&mut ensemble, follower, b"a");
-    ensemble.pass(Duration::from_millis(100));
+    ensemble.pass(Duration::from_secs(1));
     let unknown = Failure::NotApplied(Reason::UnknownProtocol(ProtocolName { id: ANNEX, name: Some("annex") }));
     assert_eq!(ensemble.answers.remove(&refused), Some(Err(unknown)));
+    assert_eq!(level(&ensemble, leader), NEWEST_VERSION);
     let snapshot: Vec<Bytes> = ensemble.seat(follower).member.machine.state().snapshot().collect();
     State::restore(&SPECS[..1], &snapshot).expect("a release without the table reads the snapshot");
 
-    introduce(&mut ensemble, None);
-    let leader = ensemble.leader();
-    ensemble.step(follower, Event::Forget { stream: STREAM });
-    let asked = [&b"b"[..], b"c", b"d"].map(|key| ask_annex(&mut ensemble, leader, key));
-    ensemble.pass(Duration::from_secs(1));
-    for (tag, key) in asked.into_iter().zip([&b"b"[..], b"c", b"d"]) {
-        assert_eq!(ensemble.answers.remove(&tag), Some(Ok(Answer::Decided(Bytes::from_static(key)))));
-    }
-    let state = ensemble.seat(follower).member.machine.state();
-    let created = [b"b", b"c", b"d"].map(|key| state.get(ANNEX_TABLE, key).expect("the row exists").created());
-    assert!(created.is_sorted(), "{created:?}");
-    assert_eq!(level(&ensemble, follower), NEWEST_VERSION);
-    let table = ensemble.seat(follower).member.cluster.state.level().tables.first().copied();
-    assert_eq!(table, Some(ANNEX_TABLE));
-    // The table stays in use while a member is disconnected.
+    // Afterwards, the first write of the new protocol needs only a quorum.
+    finish(&mut ensemble, leader).expect("no member is older");
     ensemble.cut(follower, true);
-    let asked = ask_annex(&mut ensemble, leader, b"e");
-    ensemble.pass(Duration::from_millis(100));
-    assert!(matches!(ensemble.answers.remove(&asked), Some(Ok(_))));
-}
-
-fn assert_first_write(ensemble: &mut Ensemble) {
-    let asked = ask_annex(ensemble, ensemble.leader(), b"a");
+    let asked = ask_annex(&mut ensemble, leader, b"b");
     ensemble.pass(Duration::from_secs(1));
-    assert_eq!(ensemble.answers.remove(&asked), Some(Ok(Answer::Decided(Bytes::from_static(b"a")))));
+    assert_eq!(ensemble.answers.remove(&asked), Some(Ok(Answer::Decided(Bytes::from_static(b"b")))));
+    assert!(ensemble.seat(leader).member.machine.state().get(ANNEX_TABLE, b"b").is_some());
 }
 
 #[test]
-fn a_quorum_of_founders_takes_the_first_write_of_a_protocol() {
-    let mut ensemble = Ensemble::apart(3, Limits::default(), Timing::default());
-    ensemble.seats.remove(&NodeId(3));
-    introduce(&mut ensemble, None);
-    ensemble.connect(&[NodeId(1), NodeId(2)]);
-    ensemble.pass(Duration::from_secs(10));
-    assert_first_write(&mut ensemble);
-}
-
-#[test]
-fn a_quorum_takes_the_first_write_of_a_protocol_once_all_members_had_it() {
-    for is_finished in [false, true] {
-        let mut ensemble = mixed();
-        introduce(&mut ensemble, None);
-        if is_finished {
-            let leader = ensemble.leader();
-            finish(&mut ensemble, leader).expect("no member is older");
-            // The members forget each other's releases.
-            ensemble.restart();
-            ensemble.pass(Duration::from_secs(5));
-        }
-        ensemble.cut(ensemble.follower(), true);
-        assert_first_write(&mut ensemble);
-    }
-}
-
-#[test]
-fn an_absent_member_with_an_older_release_keeps_new_tables_out_of_use() {
+fn a_leader_of_an_old_ensemble_commits_the_base_level_with_a_quorum_before_it_decides() {
     let mut ensemble = mixed();
     let leader = ensemble.leader();
     ensemble.cut(ensemble.follower(), true);
-    let asked = ask_annex(&mut ensemble, leader, b"a");
-    let refusal = ensemble.answers.remove(&asked).expect("a reply arrives").expect_err("the request is refused");
-    assert!(refusal.to_string().contains("does not support annex yet"), "{refusal}");
+
+    // No code lowers a level, so the test writes the entry of an old release itself.
+    let consensus = &mut ensemble.seats.get_mut(&leader).unwrap().member.consensus;
+    let old = Roster::raised(consensus.raft().membership(), &FeatureLevel::default(), |_| None);
+    let tag = consensus.new_tag();
+    consensus.step(Input::Reconfigure(tag, old));
+    ensemble.step(leader, Event::Tick);
+    assert!(level(&ensemble, leader) < BASE_VERSION);
+
+    assert_eq!(ensemble.ask(leader, &Ask::Put(b"a", 8)), None, "the request waits for the level");
+    ensemble.pass(Duration::from_secs(1));
+    assert!(matches!(ensemble.answers.remove(&ensemble.asked), Some(Ok(_))));
+    assert_eq!(
+        ensemble.seat(leader).member.cluster.state.level(),
+        &FeatureLevel { version: BASE_VERSION, tables: [].into() }
+    );
 }

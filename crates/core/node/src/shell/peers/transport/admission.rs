@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::{HANDSHAKE_TIMEOUT, Transport};
-use crate::shell::peers::handshake::{Handshake, HandshakeError, Purpose};
+use crate::shell::peers::handshake::{Handshake, HandshakeError, Purpose, check_release};
 use crate::shell::peers::identity::PeerIdentityError;
 use crate::shell::peers::peer_set::Peer;
 
@@ -73,11 +73,11 @@ impl Transport {
         if own != 0 && !initial_revision::is_mark(own) && handshake.knows_ensemble() && handshake.ensemble_id != own {
             return Err(HandshakeError::OtherEnsemble { handshake: Box::new(handshake), own });
         }
-        if let Err(reason) = membership.level.check(&handshake.release) {
+        if let Err(problem) = check_release(&membership.level, handshake.from, &handshake.release) {
             // A removed member must learn of its removal, even if its release is incompatible.
             return Err(match membership.classify(handshake.from, handshake.ensemble_id) {
                 PeerKind::Removed => HandshakeError::Removed(Box::new(handshake)),
-                _ => HandshakeError::Release { from: handshake.from, reason },
+                _ => problem,
             });
         }
         Ok(handshake)
@@ -122,18 +122,13 @@ impl Transport {
     }
 
     /// Logs the refusal, and sends it to the dialler. `first` selects the response codes of the oldest release.
-    pub(super) async fn refuse(
-        &self,
-        stream: &mut MaybeTls,
-        problem: HandshakeError,
-        first: bool,
-    ) -> Result<(), HandshakeError> {
+    pub(super) async fn refuse(&self, stream: &mut MaybeTls, problem: HandshakeError) -> Result<(), HandshakeError> {
         if is_part_of_a_join(&problem) || !self.refusals.allows(Instant::now()) {
             debug!("peer refused: {problem}");
         } else {
             warn!("peer refused: {problem}");
         }
-        Handshake::refuse(stream, &problem, first).await?;
+        Handshake::refuse(stream, &problem).await?;
         Err(problem)
     }
 }

@@ -44,7 +44,7 @@ use tracing::{debug, info, warn};
 use self::reading::Inbounds;
 pub(in crate::shell) use self::reading::READ_BYTES;
 use super::channel::{self, Route};
-use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, reject_http};
+use super::handshake::{Handshake, HandshakeError, OTHER_FOLDER, Purpose, check_release, reject_http};
 use super::identity::PeerIdentities;
 use super::outbox::Outbox;
 use super::peer_set::{Connections, Direction, LANES, Peer, PeerSet};
@@ -52,7 +52,7 @@ use crate::handle::Shared;
 use crate::questions::PeerSender;
 use crate::shell::snapshots::store::Store;
 use crate::{Encryption, FileBudget, LogThrottle, MemberAddress, Options, Resolver, Slot, Slots};
-use member::release::{FIRST_VERSION, QUESTIONS_VERSION, Release};
+use member::release::Release;
 use member::wire::{encode_frame, encode_frames};
 use member::{Event, PeerAnswer, PeerMessage, Peers, id_of};
 
@@ -286,7 +286,7 @@ impl Transport {
     }
 
     /// Reads and checks the greeting of an inbound connection. `None` means that it was an HTTP request, and got a 404.
-    /// A refusal is always an error. The last argument of `refuse` selects the codes of the oldest peer protocol.
+    /// A refusal is always an error.
     async fn identify(self: &Arc<Self>, socket: TcpStream) -> Result<Option<Identified>, HandshakeError> {
         let mut stream = channel::take(socket, self.encryption.as_ref()).await?;
         let handshake = match timeout(HANDSHAKE_TIMEOUT, Handshake::receive(&mut stream))
@@ -298,8 +298,8 @@ impl Transport {
                 rejected.map_err(|_| HandshakeError::TimedOut)??;
                 return Ok(None);
             }
-            Err(problem @ HandshakeError::Version(_)) => {
-                return self.refuse(&mut stream, problem, true).await.map(|()| None);
+            Err(problem @ (HandshakeError::Version(_) | HandshakeError::TooOld(_))) => {
+                return self.refuse(&mut stream, problem).await.map(|()| None);
             }
             received => received?,
         };
@@ -312,7 +312,7 @@ impl Transport {
         };
         match admitted {
             Ok((peer, purpose)) => Ok(Some((stream, peer, purpose, release))),
-            Err(problem) => self.refuse(&mut stream, problem, release.newest == FIRST_VERSION).await.map(|()| None),
+            Err(problem) => self.refuse(&mut stream, problem).await.map(|()| None),
         }
     }
 
@@ -326,7 +326,7 @@ impl Transport {
         let identified = slot.unless_evicted(self.identify(socket)).await.ok_or(HandshakeError::TimedOut)??;
         drop(slot);
         let Some((mut stream, peer, purpose, release)) = identified else { return Ok(()) };
-        Handshake::welcome(&mut stream, &release, &self.release).await?;
+        Handshake::welcome(&mut stream, &self.release).await?;
         let lane = match purpose {
             Purpose::Lane(lane) => lane,
             Purpose::Snapshot => return Ok(self.store.receive(peer.id, &mut stream).await?),
@@ -391,29 +391,8 @@ impl Transport {
         inbox.post(Event::DialFailed { peer, refusal });
     }
 
-    /// Connects and does the handshake, with a fallback to the older greeting. Returns the peer's release too.
+    /// Connects and does the handshake. Returns the peer's release too.
     async fn greet(&self, peer: &Peer, route: &Route, purpose: Purpose) -> Result<(MaybeTls, Release), HandshakeError> {
-        let level = self.peer_set.load().membership.level.clone();
-        let greeted = match self.greet_as(peer, route, purpose, true).await {
-            Err(HandshakeError::Older(_)) if level.version == FIRST_VERSION => {
-                self.greet_as(peer, route, purpose, false).await
-            }
-            greeted => greeted,
-        };
-        let (stream, release) = greeted?;
-        match level.check(&release) {
-            Ok(()) => Ok((stream, release)),
-            Err(reason) => Err(HandshakeError::Release { from: peer.id, reason }),
-        }
-    }
-
-    async fn greet_as(
-        &self,
-        peer: &Peer,
-        route: &Route,
-        purpose: Purpose,
-        newest: bool,
-    ) -> Result<(MaybeTls, Release), HandshakeError> {
         let mut stream = channel::dial(route, &self.resolver, self.encryption.as_ref()).await?;
         let handshake = Handshake {
             ensemble: self.ensemble.clone(),
@@ -426,8 +405,9 @@ impl Transport {
             address: self.own.peer.clone(),
             release: self.release.clone(),
         };
-        let greeted = timeout(HANDSHAKE_TIMEOUT, handshake.send(&mut stream, newest)).await;
+        let greeted = timeout(HANDSHAKE_TIMEOUT, handshake.send(&mut stream)).await;
         let release = greeted.map_err(|_| HandshakeError::TimedOut)??;
+        check_release(&self.peer_set.load().membership.level, peer.id, &release)?;
         Ok((stream, release))
     }
 
@@ -518,13 +498,8 @@ impl PeerSender for Transport {
         let peer = self.peer(to).ok_or(PeerAnswer::Silent)?;
         let outbox = &peer.lanes[&message.lane()];
         let parts = encode_frame(message);
-        // Under this lock, no older release can connect in between.
-        let connections = peer.lock();
         if !outbox.has_room(self.shared.limits.peer_queue_bytes / 8) {
             return Err(PeerAnswer::Silent);
-        }
-        if connections.release.as_ref().is_none_or(|release| release.newest < QUESTIONS_VERSION) {
-            return Err(PeerAnswer::TooOld);
         }
         self.shared.traffic.with(to).count_sent(&parts);
         outbox.push(|| parts, usize::MAX);
