@@ -9,7 +9,7 @@ use backup::{BackupOptions, Place};
 use crate::config::Configuration;
 
 /// Stands for the member's name in `backup.folder`.
-const MEMBER: &str = "{member}";
+pub(crate) const MEMBER: &str = "{member}";
 
 /// The keys of `[backup]` that say where and for whom it is written.
 #[derive(Clone, Debug, Default)]
@@ -35,14 +35,16 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
         ensure!(is_plain, "invalid member {member:?} for {key}: the name of a folder has no / and no leading dot");
         Ok(())
     };
-    let (mut place, root) = match (&configuration.backup_folder, &keys.url) {
+    let (mut place, checked) = match (&configuration.backup_folder, &keys.url) {
         (None, None) => return Ok(None),
         (Some(_), Some(_)) => bail!("backup.folder and backup.url exclude each other: remove one of them"),
         (Some(folder), None) => {
             if folder.contains(MEMBER) {
                 check_name("backup.folder")?;
             }
-            (Place::folder(&configuration.base.join(folder.replace(MEMBER, member))), None)
+            // The folder above may hold other things than backups.
+            let own = Place::folder(&configuration.base.join(folder.replace(MEMBER, member)));
+            (own.clone(), own)
         }
         (None, Some(url)) => {
             ensure!(
@@ -51,14 +53,15 @@ pub(crate) fn options(configuration: &Configuration) -> anyhow::Result<Option<Ba
             );
             check_name("backup.url")?;
             let root = bucket(configuration, url, Reader::Member)?;
-            (root.below(member), Some(root))
+            (root.below(member), root)
         }
     };
     if let Some(recipients) = &keys.recipients {
         let recipients = recipients.split(',').map(str::trim).filter(|key| !key.is_empty()).map(str::to_owned);
         place = feature::encrypting(place, &recipients.collect::<Vec<_>>())?;
     }
-    let checked_before_bootstrap = root.filter(|_| !keys.ignored_at_bootstrap && !configuration.join);
+    let is_guarded = !keys.ignored_at_bootstrap && !configuration.join;
+    let checked_before_bootstrap = is_guarded.then_some(checked);
     Ok(Some(BackupOptions { place, checked_before_bootstrap, ..configuration.backup.clone() }))
 }
 
@@ -197,7 +200,8 @@ mod tests {
     fn one_file_gives_each_member_its_own_folder_and_a_restore_all_of_them() {
         let configuration = parse("folder = \"/b/{member}\"\n").unwrap();
         let options = configuration.backup_options().unwrap();
-        assert!(options.place.path() == Some(Path::new("/b/m1")) && options.checked_before_bootstrap.is_none());
+        assert_eq!(options.place.path(), Some(Path::new("/b/m1")));
+        assert_eq!(options.checked_before_bootstrap.unwrap().path(), Some(Path::new("/b/m1")));
         assert_eq!(source(None, Some(&configuration)).unwrap().to_string(), "/b");
     }
 

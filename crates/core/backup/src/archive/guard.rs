@@ -46,6 +46,13 @@ fn obstacle(place: &Place, holds_backup: io::Result<bool>) -> Option<String> {
 }
 
 fn holds_backup(place: &Place) -> io::Result<bool> {
+    // The first backup creates its folder.
+    if let Some(path) = place.path()
+        && !path.try_exists()?
+    {
+        return Ok(false);
+    }
+
     for place in place.with_folders()? {
         let outline = Outline::read(&mut *place.read()?)?;
         if outline.has_newest || !outline.objects.is_empty() {

@@ -167,6 +167,32 @@ fn members_with_one_file_back_up_side_by_side_and_one_of_them_is_restored_alone(
 }
 
 #[test]
+fn a_member_without_data_starts_no_empty_cluster_beside_its_backup_folder() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.member("m1").clone();
+    let mut config = OpenOptions::new().append(true).open(&member.config).unwrap();
+    config.write_all(b"\n[backup]\nfolder = \"copies/{member}\"\n").unwrap();
+    let mut start_empty = || {
+        ensemble.kill("m1").unwrap();
+        std::fs::remove_dir_all(&member.data).unwrap();
+        ensemble.restart_together(&["m1"]).unwrap();
+    };
+
+    // The folder does not exist yet.
+    start_empty();
+    admin::ask_until(&member.admin, "a backup", |report| report["backup"]["snapshots"].as_u64() > Some(0)).unwrap();
+
+    start_empty();
+    let is_decided =
+        |report: &Value| report["can_commit"] == true || report.to_string().contains("conclave restore --from");
+    assert_eq!(admin::ask_until(&member.admin, "the check of the backup", is_decided).unwrap()["term"], 0);
+
+    config.write_all(b"[bootstrap]\nignore_backup = true\n").unwrap();
+    start_empty();
+    ensemble.leader_known_by("m1").unwrap();
+}
+
+#[test]
 fn a_backup_folder_that_hangs_keeps_no_member_from_starting_or_ending() {
     // Longer than a member waits for its threads, and shorter than the system lets the file be held.
     const ENDS_WITHIN: Duration = Duration::from_secs(30);

@@ -44,7 +44,9 @@ impl Bootstrap {
             answered: BTreeSet::new(),
             have_data: BTreeSet::new(),
             refusals: BTreeMap::new(),
-            backup: limits.bootstrap_checks_backup.then(|| "the bootstrap waits for an answer from backup.url".into()),
+            backup: limits
+                .bootstrap_checks_backup
+                .then(|| "the bootstrap waits for the check of backup.folder or backup.url".into()),
         }
     }
 
