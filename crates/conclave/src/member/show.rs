@@ -200,6 +200,12 @@ mod tests {
         assert_eq!(common(&new).get("zookeeper.words").map(String::as_str), Some("mntr,ruok"));
     }
 
+    #[test]
+    fn a_new_member_takes_part_in_the_continuous_backup_of_all_members() {
+        let (_, new) = added("10.0.0.4", "10.0.0.1", "[backup]\nfolder = \"/mnt/backup/{member}\"\n");
+        assert_eq!(new.backup_folder.as_deref(), Some("/mnt/backup/{member}"));
+    }
+
     /// The file of m4 at `host`, if m1 at `like_host` has these sections.
     fn added(host: &str, like_host: &str, sections: &str) -> (String, Configuration) {
         let mut report = report();

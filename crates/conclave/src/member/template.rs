@@ -9,6 +9,7 @@ use admin::{MemberLine, Order};
 use settings::KeyDescription;
 use settings::translation::{Address, is_loopback};
 
+use crate::backup_place::MEMBER;
 use crate::config::{Configuration, Keyed as _, Member, PEER, Port, common, offset_conflicts, ports, written};
 
 /// Conflicts of further ports that `order` would add to the list of members. The leader knows no offsets, so it cannot refuse them.
@@ -78,8 +79,11 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
             *value = renamed(value, like, new);
         }
     }
+    // Otherwise the continuous backup would end with the last of the first members.
+    if let Some(folder) = like.backup_folder.as_ref().filter(|folder| is_twin || folder.contains(MEMBER)) {
+        values.insert("backup.folder".to_owned(), folder.clone());
+    }
     if is_twin {
-        values.extend(like.backup_folder.clone().map(|folder| ("backup.folder".to_owned(), folder)));
         for (port, list) in &like.listen {
             values.insert(format!("listen.{port}"), moved(port, list, new, like, &mut taken));
         }
