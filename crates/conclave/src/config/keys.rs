@@ -111,11 +111,11 @@ const GENERAL: &[SettingKey<Configuration>] = settings::keys! {
 };
 
 const START: &[SettingKey<Configuration>] = settings::keys! {
-    /// Time for which members without data wait for all listed members. Then a majority bootstraps a new cluster without the others.
+    /// Time after which members without data log which listed members have not answered.
     "bootstrap.wait": limits.bootstrap_wait => Time(seconds(0), seconds(86_400));
-    /// A new cluster is bootstrapped only after all listed members have answered. Emptied members then wait for those with data.
+    /// A new cluster waits for all listed members, because a silent one may have data. With false, a majority begins after `bootstrap.wait`.
     "bootstrap.require_all": limits.bootstrap_requires_all => Flag;
-    /// Members without data bootstrap a new cluster although `backup.url` holds a backup, or cannot be reached.
+    /// Members without data bootstrap a new cluster although `backup.folder` or `backup.url` holds a backup, or cannot be read.
     "bootstrap.ignore_backup": backup_keys.ignored_at_bootstrap => Flag;
     /// A member with an empty data folder asks the leader to add it, and to remove a lost member with its ID. Implies `bootstrap.require_all`.
     "membership.auto_join": limits.auto_join => Flag;

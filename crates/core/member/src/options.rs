@@ -265,7 +265,7 @@ impl Default for Limits {
             learners: 8,
             upgrade_settle: Duration::from_secs(86_400),
             bootstrap_wait: Duration::from_secs(5),
-            bootstrap_requires_all: false,
+            bootstrap_requires_all: true,
             bootstrap_checks_backup: false,
             auto_join: false,
             replace_after: Duration::from_secs(10),

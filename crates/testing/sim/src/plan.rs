@@ -329,6 +329,8 @@ fn draw_limits(pace: Pace, rng: &mut Rng) -> Limits {
         snapshot_log_bytes: 1 << 40,
         // Deleting the registers of an ended lease then takes several turns.
         deleted_per_turn: 0,
+        // A fault may keep a founder away, and the others then test a first start without it.
+        bootstrap_requires_all: false,
         ..Limits::default()
     };
     limits.request_timeout = Duration::from_secs(rng.between(1, 7));

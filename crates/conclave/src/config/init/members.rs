@@ -77,7 +77,6 @@ pub(super) fn found(folder: &mut Folder, ensemble: &str, data: &str, instance: &
         ("admin.anonymous_role", "monitor"),
         ("admin.operators_file", "operators"),
         ("admin.readers_file", "readers"),
-        ("bootstrap.require_all", "true"),
         ("console.listen", &listened(CONSOLE_PORT)),
         ("console.single_login", "true"),
         ("peers.tls_authorities", "members-ca.pem"),

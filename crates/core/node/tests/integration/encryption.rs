@@ -43,7 +43,7 @@ fn connected(status: &Status) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_of_one_authority_form_an_ensemble_and_others_stay_outside() {
-    let members = three();
+    let members = three().limits(Limits { bootstrap_requires_all: false, ..small_limits() });
     let authority = Authority::default();
     let stranger = Authority::default();
     let first = run(&members, 1, encryption(&authority, "m1", "127.0.0.1", false)).await;

@@ -82,8 +82,6 @@ async fn clients_of_different_members_count_together_and_hear_of_changes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_refused_until_the_upgrade_is_finished() {
     let mut cluster = cluster(3, &[]);
-    // An older founder that came late would be refused.
-    cluster.plans.iter_mut().for_each(|plan| plan.options.limits.bootstrap_requires_all = true);
     let upgraded = cluster.plans[2].clone();
     cluster.plans[2].protocols.clear();
     let [one, two, old] = cluster.start_array().await;

@@ -75,7 +75,6 @@ fn a_further_cluster_gets_neither_the_ports_nor_the_folder_of_the_first() {
     {
         assert!(file.contains(line), "{line} is missing in\n{file}");
     }
-    assert!(file.contains("[bootstrap]\nrequire_all = true\n"), "{file}");
 }
 
 #[test]

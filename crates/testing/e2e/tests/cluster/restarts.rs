@@ -79,7 +79,7 @@ fn a_member_that_restarts_without_a_quorum_hands_out_no_old_state() {
 
 #[test]
 fn members_with_emptied_disks_start_no_second_cluster_beside_one_with_data() {
-    let mut ensemble = Ensemble::start_as_shipped(3, &["bootstrap.require_all=true"]).unwrap();
+    let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
     let [m1, m2, m3] = ["m1", "m2", "m3"].map(|name| ensemble.member(name).clone());
     wait_for_same_state(&m1, &m2);
     wait_for_same_state(&m1, &m3);
@@ -106,7 +106,7 @@ fn members_with_emptied_disks_start_no_second_cluster_beside_one_with_data() {
 
 #[test]
 fn a_restored_member_begins_a_cluster_only_with_others_that_have_its_backup() {
-    let mut ensemble = Ensemble::start_as_shipped(3, &["bootstrap.require_all=true"]).unwrap();
+    let mut ensemble = Ensemble::start_as_shipped(3, &[]).unwrap();
     let [m1, m2, m3] = ["m1", "m2", "m3"].map(|name| ensemble.member(name).clone());
     let backup = ensemble.data().join("backup");
     let put = || admin::post(&m1.etcd, "/v3/kv/put", r#"{"key":"a2V5","value":"dmFsdWU="}"#).unwrap().1;

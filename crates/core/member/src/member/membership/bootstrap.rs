@@ -4,9 +4,9 @@
 //! members whose disks were emptied are a majority of their list. So a member without log entries neither campaigns nor
 //! votes for another such member until all listed members have answered that they have no data.
 //!
-//! A member that does not answer may never have started. After
-//! [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait) a majority goes on without it, unless
-//! [`Limits::bootstrap_requires_all`](crate::Limits::bootstrap_requires_all) is set.
+//! A member that does not answer may have data, so the others wait for it. Only without
+//! [`Limits::bootstrap_requires_all`](crate::Limits::bootstrap_requires_all) does a majority go on after
+//! [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ use crate::{Batch, DiaryKind, Now, id_of};
 
 /// The information from peers and from the backup store that decides whether this member may bootstrap.
 pub(in crate::member) struct Bootstrap {
-    /// The end of the wait for silent members. `None` once the wait is over.
+    /// The end of [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait). `None` once it has passed.
     waits_until: Option<Monotonic>,
     /// Members that were connected since the start.
     answered: BTreeSet<NodeId>,
@@ -36,11 +36,8 @@ pub(in crate::member) struct Bootstrap {
 
 impl Bootstrap {
     pub(super) fn new(now: Now, limits: &crate::Limits) -> Bootstrap {
-        let wait = Duration::from(limits.bootstrap_wait);
-        let until =
-            if limits.bootstrap_waits_for_all() { Monotonic::NEVER } else { now.monotonic().saturating_add(wait) };
         Bootstrap {
-            waits_until: Some(until),
+            waits_until: Some(now.monotonic().saturating_add(Duration::from(limits.bootstrap_wait))),
             answered: BTreeSet::new(),
             have_data: BTreeSet::new(),
             refusals: BTreeMap::new(),
@@ -122,7 +119,7 @@ impl Bootstrap {
             .cloned()
     }
 
-    /// Ends the wait for silent members when it is due.
+    /// Names the members that are still silent after `bootstrap.wait`.
     pub(in crate::member) fn check_bootstrap(
         &mut self,
         environment: &mut Environment,
@@ -138,7 +135,12 @@ impl Bootstrap {
         }
         let silent = names(environment, self.silent_members(environment, consensus));
         if !silent.is_empty() && self.have_data.is_empty() {
-            let line = format!("no answer from {silent} within bootstrap.wait: a majority may bootstrap a new cluster");
+            let result = if environment.options.limits.bootstrap_waits_for_all() {
+                "a new cluster waits for all listed members (bootstrap.require_all)"
+            } else {
+                "a majority may bootstrap a new cluster"
+            };
+            let line = format!("no answer from {silent} within bootstrap.wait: {result}");
             environment.diary.note(DiaryKind::Membership, line);
         }
     }
@@ -154,7 +156,8 @@ impl Bootstrap {
         if self.backup_obstacle(environment, consensus, machine, membership_state).is_some() {
             return true;
         }
-        let waits = || self.waits_until.is_some() && self.silent_members(environment, consensus).next().is_some();
+        let may_wait = self.waits_until.is_some() || environment.options.limits.bootstrap_waits_for_all();
+        let waits = || may_wait && self.silent_members(environment, consensus).next().is_some();
         membership_state.is_founder(environment, consensus, machine) && (!self.have_data.is_empty() || waits())
     }
 
