@@ -83,6 +83,9 @@ pub(crate) static SUITES: &[Suite] = &[
     .tools(&[Etcd, ZooKeeper, Kafka, RocketMq, Redis, Utilities])
     .programs(&["systemctl"])
     .with_root(),
+    clients(Ci, "second-cluster", &["crates/testing/e2e/tests/cluster/second_cluster/"])
+        .tools(&[Helm, Utilities])
+        .with_root(),
     clients(Ci, "tutorials-short", &[TUTORIAL_TESTS]).tools(&[Etcd, Redis, TutorialClients, Utilities]),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`console`] | the same checks and the same file for a member that the console adds |
 //! | [`recover`] | a new ensemble from what is left when most members are lost |
+//! | [`fence`] | the choice whether that recovery stops the lost members |
 //! | [`join`] | an empty member's own request to be added |
 //! | [`replace`] | the removal of a lost member whose place a new one takes |
 //! | [`resize`] | the removal of all members above an ID |
@@ -13,6 +14,7 @@
 //! What may be changed, the leader decides; this only asks.
 
 mod console;
+mod fence;
 pub(crate) mod join;
 mod recover;
 mod replace;
@@ -106,6 +108,9 @@ enum Task {
         /// Stop the members of the old cluster for good, as soon as they reach this member's admin address
         #[arg(long)]
         fence: bool,
+        /// Let the old members go on, as in a drill. Without either option, the command asks unless they answer with a quorum
+        #[arg(long, conflicts_with = "fence")]
+        no_fence: bool,
         /// Go on although the old cluster has a successor already, or with --fence although it has a quorum
         #[arg(long)]
         force: bool,
@@ -127,8 +132,8 @@ fn protocols() -> String {
 
 /// Asks the ensemble and shows what it answers.
 pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<()> {
-    if let Task::RecoverMajority { survivor, fence, force, yes } = &arguments.task {
-        let choices = recover::Choices { fence: *fence, force: *force, yes: *yes };
+    if let Task::RecoverMajority { survivor, fence, no_fence, force, yes } = &arguments.task {
+        let choices = recover::Choices { fence: (*fence || *no_fence).then_some(*fence), force: *force, yes: *yes };
         return recover::run(arguments.cluster.config(), survivor, choices).await;
     }
     let found = arguments.cluster.find_own_first().await?;

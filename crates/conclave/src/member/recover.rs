@@ -3,27 +3,22 @@
 //! member's room's.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, IsTerminal as _};
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use admin::take_over::{self, Cluster, Replaced};
+use admin::take_over::{self, Cluster};
 use admin::{ADMIN, time_format};
 use anyhow::{Context as _, bail, ensure};
 use backup::{History, LostEntries, Survivor};
-use settings::translation::Address;
 
+use super::fence;
 use crate::{config, file_owner, protocols, restore, terminal};
-
-/// A member of the old cluster that takes longer to answer counts as lost.
-const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same without `--fence`, where the answer decides only about a warning.
-const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The flags of the command.
 #[derive(Clone, Copy)]
 pub(super) struct Choices {
-    pub(super) fence: bool,
+    /// `None` without `--fence` and `--no-fence`.
+    pub(super) fence: Option<bool>,
     pub(super) force: bool,
     pub(super) yes: bool,
 }
@@ -59,22 +54,25 @@ pub(super) async fn run(config: Option<&Path>, others: &[PathBuf], choices: Choi
         old => old,
     };
     terminal::print(&what_may_be_lost(&history, &survivors));
-    terminal::print_line(&fencing(old.as_ref(), choices)?);
-    let is_local = |address: &String| Address::read(address).is_some_and(|address| address.is_loopback());
-    if choices.fence && configuration.listen.get(ADMIN).is_some_and(is_local) {
-        terminal::print_line(
-            "warning: listen.admin is a loopback address, so members on other machines are not fenced",
-        );
-    }
     check_first_successor(&options.data, old.as_ref(), choices).await?;
-    let is_drill = check_lost(old.as_ref(), choices).await? && !choices.fence;
+
+    // The old members know the address in their list, which the file may have changed since.
+    let own = history.members.list.iter().map(|entry| &entry.address).find(|member| member.name == name);
+    let listed = own.and_then(|own| own.client.get(ADMIN)).unwrap_or(&configuration.own().addresses[ADMIN]);
+    let replaced = match old {
+        Some(old) => Some(fence::choose(old, &configuration, listed, choices).await?),
+        None => None,
+    };
     if !choices.yes {
-        ask(&options.ensemble)?;
+        confirm(&options.ensemble)?;
         // The old cluster may have returned while the question was open.
-        check_lost(old.as_ref().filter(|_| choices.fence && !choices.force), choices).await?;
+        if let Some(old) = replaced.as_ref().filter(|old| old.fence && !choices.force) {
+            fence::check_lost(&old.cluster, old.fence, choices.force).await?;
+        }
     }
-    if let Some(cluster) = old {
-        take_over::note_replaced(&options.data, Replaced { cluster, fence: choices.fence, is_drill })?;
+
+    if let Some(replaced) = replaced {
+        take_over::note_replaced(&options.data, replaced)?;
     }
     let now = time_format::now();
     let revision = history.new_revision();
@@ -158,39 +156,6 @@ fn next_steps(config: &Path, is_in_pod: bool) -> String {
     )
 }
 
-/// Names the members that `--fence` stops.
-fn fencing(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<String> {
-    if !choices.fence {
-        return Ok("With --fence, they would stop once they reach this member's admin address.".to_owned());
-    }
-    let names: Vec<&str> = old.iter().flat_map(|old| old.members.keys()).map(String::as_str).collect();
-    ensure!(
-        !names.is_empty(),
-        "cannot fence: this cluster has no other members. Nothing was changed. Leave out --fence"
-    );
-    Ok(format!(
-        "These members stop for good once they reach this member's admin address, unless their version is older: {}",
-        names.join(", ")
-    ))
-}
-
-/// Warns and gives true if the old cluster has a quorum. Only `--fence` is refused then: drills make a second cluster on purpose.
-async fn check_lost(old: Option<&Cluster>, choices: Choices) -> anyhow::Result<bool> {
-    let Some(old) = old else { return Ok(false) };
-    let limit = if choices.fence { FENCE_TIMEOUT } else { WARNING_TIMEOUT };
-    let Some(name) = crate::take_over::serving_member(old, limit).await else { return Ok(false) };
-    let found = format!("the old cluster still has a quorum: {name} serves its clients");
-    ensure!(
-        !choices.fence || choices.force,
-        "{found}. Nothing was changed. Start this member again, or leave out --fence for a drill. With --force, the running cluster \
-         stops for good"
-    );
-    let result =
-        if choices.fence { "That cluster stops for good" } else { "This command makes a second cluster (split brain)" };
-    terminal::print_line(&format!("warning: {found}. {result}"));
-    Ok(true)
-}
-
 fn describe(survivor: &Survivor) -> String {
     let Survivor { identity, term, last, surely_committed, problems, .. } = survivor;
     let mut text = format!(
@@ -263,16 +228,19 @@ fn data_loss_warnings(history: &History, survivors: &[Survivor]) -> Vec<String> 
     warnings
 }
 
-fn ask(ensemble: &str) -> anyhow::Result<()> {
-    let input = std::io::stdin();
-    terminal::print(&format!("Type the cluster name ({ensemble}) to continue: "));
-    let mut answer = String::new();
-    input.lock().read_line(&mut answer).context("cannot read the answer")?;
-    if answer.trim() != ensemble {
-        let how = if input.is_terminal() { "" } else { "; without a terminal, use --yes" };
+fn confirm(ensemble: &str) -> anyhow::Result<()> {
+    if answer_to(&format!("Type the cluster name ({ensemble}) to continue: "))? != ensemble {
+        let how = if std::io::stdin().is_terminal() { "" } else { "; without a terminal, use --yes" };
         bail!("nothing was changed{how}");
     }
     Ok(())
+}
+
+pub(super) fn answer_to(question: &str) -> anyhow::Result<String> {
+    terminal::print(question);
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).context("cannot read the answer")?;
+    Ok(answer.trim().to_owned())
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ They exist only while the pods are stopped, and their Jobs go with them.
 {{- range without (until 9) $number }}{{ $others = append $others (printf "data-%s-%d" $name .) }}{{ end -}}
 
 {{- $keyOption := compact (list (and $restore.identitySecret "--identity=/etc/conclave-identity/identity")) -}}
-{{- $commands := dict "recover" (list "member" "recover-majority" "--yes") "upload" (concat (list "snapshot" "restore" "-" "--alone") $keyOption) -}}
+{{- $commands := dict "recover" (list "member" "recover-majority" "--fence" "--yes") "upload" (concat (list "snapshot" "restore" "-" "--alone") $keyOption) -}}
 {{- with default .Values.backup.url $restore.from -}}
 {{- $words := list "restore" "--alone" (print "--from=" .) -}}
 {{- with $restore.at }}{{ $words = append $words (print "--at=" (ternary . (toJson .) (kindIs "string" .))) }}{{ end -}}

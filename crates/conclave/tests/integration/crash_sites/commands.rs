@@ -78,7 +78,7 @@ fn a_survivor_becomes_an_ensemble_though_the_command_died_at_every_step() {
     let data = ensemble.members()[0].data.clone();
     let saved = ensemble.folder().join("saved");
     copy(&data, &saved);
-    let recover = ["member", "recover-majority", "--yes", "--config", text(&config)];
+    let recover = ["member", "recover-majority", "--fence", "--yes", "--config", text(&config)];
     for site in SURVIVING {
         dies(&recover, site);
         if ["survivor.between-renames", "survivor.before-new-log"].contains(&site) {

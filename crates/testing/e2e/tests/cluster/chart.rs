@@ -26,7 +26,7 @@ fn compact(text: &str) -> String {
 }
 
 /// Both versions must agree.
-fn render(release: &str, values: &(impl ToString + ?Sized)) -> String {
+pub(crate) fn render(release: &str, values: &(impl ToString + ?Sized)) -> String {
     let [old, new] = VERSIONS.map(|version| {
         let rendered = try_helm(version, &["template", release], &values.to_string());
         assert!(rendered.success, "Helm {version}: {}", rendered.errors);
@@ -36,12 +36,12 @@ fn render(release: &str, values: &(impl ToString + ?Sized)) -> String {
     new
 }
 
-fn objects<'a>(rendered: &'a str, kind: &str) -> Vec<&'a str> {
+pub(crate) fn objects<'a>(rendered: &'a str, kind: &str) -> Vec<&'a str> {
     rendered.split("\n---\n").filter(|object| object.contains(&format!("\nkind: {kind}\n"))).collect()
 }
 
 /// The lines of the pods' file.
-fn configuration(rendered: &str) -> String {
+pub(crate) fn configuration(rendered: &str) -> String {
     let block = objects(rendered, "ConfigMap")[0].split_once("conclave.toml: |\n").unwrap().1;
     block.lines().flat_map(|line| [line.strip_prefix("    ").unwrap(), "\n"]).collect()
 }

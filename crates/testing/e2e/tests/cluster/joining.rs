@@ -166,7 +166,7 @@ fn a_cluster_grows_heals_and_shrinks_without_an_operator() {
     pods.wait_for_page(2, "/health", &["code 503", "membership.auto_join: no leader has taken the request"]);
     drop(first);
     let config = pods.config(1);
-    well(&["member", "recover-majority", "--yes", "--config", text(&config)]);
+    well(&["member", "recover-majority", "--fence", "--yes", "--config", text(&config)]);
     let _first = pods.start(1, 3);
     [2, 3, 1].into_iter().for_each(|id| pods.wait_for_voter(id));
 

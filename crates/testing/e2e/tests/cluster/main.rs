@@ -57,6 +57,7 @@ mod repair;
 mod restarts;
 mod rocketmq;
 mod s3_backups;
+mod second_cluster;
 mod second_site;
 mod secure_cluster;
 mod sentinel;

@@ -42,7 +42,7 @@ async fn one_survivor_becomes_a_new_ensemble_and_the_lost_are_refused() {
     let number = declined.output.split("revision ").nth(1).and_then(|rest| rest.split(',').next());
     let found: u64 = number.and_then(|number| number.parse().ok()).unwrap_or_else(|| panic!("{}", declined.output));
     assert!(found >= before, "{before}: {}", declined.output);
-    let done = well(&["member", "recover-majority", "--yes", "--config", text(&survivor.config)]);
+    let done = well(&["member", "recover-majority", "--no-fence", "--yes", "--config", text(&survivor.config)]);
     assert!(done.contains("m1 is a cluster of its own now"), "{done}");
 
     ensemble.restart("m1").unwrap();

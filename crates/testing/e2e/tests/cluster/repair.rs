@@ -111,7 +111,8 @@ fn an_entry_without_an_intact_copy_is_named_and_all_folders_give_the_entries_bef
     assert!(well(&["log", "dump", "--json", "--values", "--data", text(&first.data)]).contains(&value_of(&keys[3])));
 
     let others = [&second, &third].map(|member| ["--survivor", text(&member.data)]).concat();
-    let told = well(&[&["member", "recover-majority", "--yes", "--config", text(&first.config)], &others[..]].concat());
+    let recover = ["member", "recover-majority", "--fence", "--yes", "--config", text(&first.config)];
+    let told = well(&[&recover, &others[..]].concat());
     // An election between two kills adds entries, so their number varies.
     assert!(told.contains("no folder continues the log") && !told.contains(". 0 of them are intact"), "{told}");
     assert_eq!(places(&second, &keys[3], ".aside").len(), 1, "the other folders stay as they are");
@@ -130,7 +131,7 @@ fn recovery_takes_a_folder_whose_log_has_lost_the_cluster_id() {
     let keys = write_and_damage(&mut ensemble, 0x001);
     // The list of members has the cluster ID.
     places_of(&second, &second.etcd, ".segment").iter().for_each(|(file, at)| flip(file, *at));
-    let recover = ["member", "recover-majority", "--yes", "--config", text(&first.config), "--survivor"];
+    let recover = ["member", "recover-majority", "--fence", "--yes", "--config", text(&first.config), "--survivor"];
     let recover = [&recover[..], &[text(&second.data)]].concat();
     let content = fs::read(&noted).unwrap();
     fs::remove_file(&noted).unwrap();
@@ -410,7 +411,9 @@ fn a_second_recovery_of_one_cluster_is_refused_and_else_shows_as_a_split_brain()
     let term = admin::status(&first.admin).unwrap()["term"].as_u64();
     ALL.into_iter().for_each(|name| ensemble.kill(name).unwrap());
     let recover = |member: &Member, more: &[&str]| {
-        conclave(&[&["member", "recover-majority", "--yes", "--config", text(&member.config)], more].concat())
+        conclave(
+            &[&["member", "recover-majority", "--no-fence", "--yes", "--config", text(&member.config)], more].concat(),
+        )
     };
     assert!(recover(&first, &[]).success);
     ensemble.restart("m1").unwrap();

@@ -288,7 +288,10 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
     sites.kill(&[4]);
     // A repeated command takes the fence back.
     let told = sites.run("conclave member recover-majority --fence --force --config m4.toml");
-    assert!(told.contains("is older: m1\n") && told.contains("That cluster stops for good"), "{told}");
+    assert!(
+        told.contains(&format!("{}: m1\n", sites.admin(4))) && told.contains("That cluster stops for good"),
+        "{told}"
+    );
     let told = sites.run("conclave member recover-majority --config m4.toml");
     assert!(told.contains("warning: the old cluster still has a quorum: m1 "), "{told}");
     sites.serve(&[4]);
@@ -316,6 +319,42 @@ fn a_drill_stops_no_member_and_shows_as_a_split_brain() {
 }
 
 #[test]
+fn a_recovery_beside_silent_members_fences_only_as_it_is_told() {
+    let mut sites = Sites::start(&["zone = \"a\""]);
+    sites.run(&commands()[0]);
+    sites.serve(&[4]);
+    sites.write(4, 1);
+    assert_eq!(sites.keys(4), [1].into());
+    sites.kill(&[1, 4]);
+    let recover = |option: &str, input: &str| {
+        shell(sites.folder.path(), &format!("conclave member recover-majority {option} --config m4.toml"), input)
+    };
+    let noted = sites.file(4, "").join("replaces");
+
+    for (option, input) in [("--yes", "yes\n"), ("", "\n"), ("", &format!("{ENSEMBLE}\n"))] {
+        let refused = recover(option, input);
+        assert!(!refused.success && refused.errors.contains("Add --fence to stop m1 for good"), "{refused:?}");
+    }
+    assert!(!recover("--fence --no-fence --yes", "").success && !noted.exists());
+
+    // The last choice counts, until the new cluster starts.
+    for (option, answer, fence) in
+        [("", "yes", true), ("", "no", false), ("--fence --yes", "", true), ("--no-fence --yes", "", false)]
+    {
+        let told = recover(option, &format!("{answer}\n{ENSEMBLE}\n"));
+        assert!(told.success, "{told:?}");
+        let list: Value = serde_json::from_slice(&fs::read(&noted).unwrap()).unwrap();
+        assert_eq!(list[0]["fence"], fence, "{option}{answer}");
+    }
+
+    // It was a drill behind a cut link, which returns now.
+    sites.serve(&[1, 4]);
+    sites.wait_for_status(4, &["m4 leads", "second successor that have a quorum: 1 (m1)"]);
+    assert_eq!(admin::status(sites.admin(4)).unwrap()["host"]["take_over"]["fences"], json!([]));
+    sites.write(1, 2);
+}
+
+#[test]
 fn a_take_over_is_undone_with_all_writes_of_the_old_cluster() {
     let mut sites = Sites::start(&["zone = \"a\""]);
     sites.run(&commands()[0]);
@@ -328,8 +367,8 @@ fn a_take_over_is_undone_with_all_writes_of_the_old_cluster() {
     sites.serve(&[4]);
     assert_eq!(sites.exit_code(1), STOPPED_FOR_GOOD);
     sites.kill(&[4]);
-    let refused = sites.try_run("conclave member recover-majority --fence --config m4.toml");
-    assert!(refused.errors.contains("cannot fence: this cluster has no other members"), "{refused:?}");
+    let told = sites.run("conclave member recover-majority --fence --config m4.toml");
+    assert!(!told.contains("stop for good"), "the new cluster has no other member: {told}");
 
     sites.move_aside(4);
     sites.run("rm m1/fenced");
