@@ -77,8 +77,6 @@ pub(crate) fn start(format: Format) -> anyhow::Result<Logging> {
 /// Without a choice, `info`. A word that is no level would be taken for a crate, and hide all others.
 fn filter(chosen: &str) -> anyhow::Result<Targets> {
     let text: String = chosen.split_whitespace().collect();
-    // Both names select the crate that protocols share.
-    let text = text.replace("conclave_server", "conclave_frontend");
     if text.is_empty() {
         return Ok(Targets::new().with_default(LevelFilter::INFO));
     }
@@ -199,8 +197,6 @@ mod tests {
         let both = filter("warn, conclave_node=debug").unwrap();
         assert!(both.would_enable("conclave_node::shell", &tracing::Level::DEBUG));
         assert!(!both.would_enable("conclave_etcd", &tracing::Level::INFO));
-        let older_name = filter("warn,conclave_server=debug").unwrap();
-        assert!(older_name.would_enable("conclave_frontend::incoming", &tracing::Level::DEBUG));
         for wrong in ["verbose", "info,", "conclave=", "a=b=c"] {
             let problem = chosen(wrong).unwrap_err().to_string();
             assert_eq!(problem, format!("invalid CONCLAVE_LOG = {wrong:?}: use error, warn, info or debug"));

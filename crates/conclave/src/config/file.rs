@@ -111,14 +111,9 @@ impl Reading<'_> {
         let Some(key) = T::find(full) else {
             return self.problem(&name.span(), &unknown(full));
         };
-        let (spelt, other) = match key.alias {
-            Some(alias) if alias.eq_ignore_ascii_case(full) => (alias, Some(key.name)),
-            alias => (key.name, alias),
-        };
-        if !stated.insert(spelt) && spelt != "member" {
-            return self.problem(&name.span(), &format!("duplicate key {spelt}: remove one"));
+        if !stated.insert(key.name) && key.name != "member" {
+            return self.problem(&name.span(), &format!("duplicate key {}: remove one", key.name));
         }
-        let earlier = other.filter(|other| stated.contains(other)).map(|other| (other, target.show(key.name)));
         let text = match value.get_ref() {
             DeValue::String(text) => text.to_string(),
             DeValue::Boolean(flag) if !key.quoted => flag.to_string(),
@@ -129,19 +124,14 @@ impl Reading<'_> {
             }
         };
         if let Err(problem) = target.read(key.name, &text) {
-            return self.problem(&value.span(), &format!("{full} = {text:?} {problem}"));
-        }
-        if let Some((other, before)) = earlier.filter(|(_, before)| *before != target.show(key.name)) {
-            let message =
-                format!("{spelt} = {text:?} contradicts {other} = {before:?}: both name one key, so remove one");
-            self.problem(&name.span(), &message);
+            self.problem(&value.span(), &format!("{full} = {text:?} {problem}"));
         }
     }
 
     fn missing(&mut self, keys: &[KeyDescription], stated: &BTreeSet<&str>, span: &Range<usize>, whose: &str) {
         for key in keys {
             let required = matches!(key.presence, Presence::Own | Presence::Common);
-            if required && !key.names().any(|name| stated.contains(name)) {
+            if required && !stated.contains(key.name) {
                 self.problem(span, &format!("missing key {:?}{whose}: {}", key.name, key.help));
             }
         }

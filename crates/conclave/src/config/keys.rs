@@ -27,9 +27,9 @@ pub(crate) trait Keyed: Default {
     /// The present value of a key.
     fn show(&self, name: &str) -> String;
 
-    /// The key with this name or older name, in any letter case.
+    /// The key with this name, in any letter case.
     fn find(name: &str) -> Option<&'static KeyDescription> {
-        Self::keys().iter().find(|key| key.names().any(|known| known.eq_ignore_ascii_case(name)))
+        Self::keys().iter().find(|key| key.name.eq_ignore_ascii_case(name))
     }
 }
 
@@ -87,7 +87,7 @@ fn named<T: 'static>(
     mut keys: impl Iterator<Item = &'static SettingKey<T>>,
     name: &str,
 ) -> Option<&'static SettingKey<T>> {
-    keys.find(|key| key.is_named(name))
+    keys.find(|key| key.name == name)
 }
 
 /// The program's own keys. Those of protocols follow them.
@@ -208,7 +208,7 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
 /// Checks that `name = text` may be given to all members alike, and that its value would be accepted.
 pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
     let is_own = |key: &KeyDescription| matches!(key.presence, Presence::Own | Presence::Listen | Presence::OwnDefault);
-    match Configuration::keys().iter().find(|key| key.names().any(|known| known == name)) {
+    match Configuration::keys().iter().find(|key| key.name == name) {
         Some(key) if !is_own(key) => {
             Configuration::default().read(name, text).map_err(|problem| format!("{name} = {text:?} {problem}"))
         }
@@ -220,7 +220,7 @@ pub(crate) fn settable_on_all(name: &str, text: &str) -> Result<(), String> {
 /// `text` as a value of the key `name`, or the nearest one within its range; and whether it was within. The error does not name
 /// the key.
 pub(crate) fn clamped(name: &str, text: &str) -> Result<(String, bool), String> {
-    if Configuration::keys().iter().flat_map(KeyDescription::names).all(|known| known != name) {
+    if Configuration::keys().iter().all(|key| key.name != name) {
         return Err(unknown(name));
     }
     if let Some(key) = named(quotas::KEYS.iter(), name) {
@@ -277,9 +277,28 @@ pub(crate) struct Written {
     pub(crate) sections: BTreeMap<String, String>,
 }
 
+/// Keys of earlier releases, each with its replacement. The key with the nearest spelling is often another one.
+const REMOVED: [(&str, &str); 11] = [
+    ("etcd.unread_patience", "etcd.unread_timeout"),
+    ("kafka.request_bytes", "kafka.max_request_bytes"),
+    ("kafka.transfer_timeout", "kafka.receive_timeout"),
+    ("redis.request_timeout", "redis.receive_timeout"),
+    ("rocketmq.frame_bytes", "rocketmq.max_request_bytes"),
+    ("rocketmq.frame_timeout", "rocketmq.receive_timeout"),
+    ("rocketmq.tls_required", r#"rocketmq.tls_mode, with "required" for true and "optional" for false"#),
+    ("sentinel.request_timeout", "sentinel.receive_timeout"),
+    ("zookeeper.handshake_timeout", "zookeeper.receive_timeout"),
+    ("zookeeper.leaderless_patience", "zookeeper.leaderless_timeout"),
+    ("zookeeper.packet_limit", "zookeeper.max_request_bytes"),
+];
+
 /// What is said of a key that is not in the table.
 pub(crate) fn unknown(name: &str) -> String {
-    let known = Configuration::keys().iter().chain(Member::keys()).flat_map(KeyDescription::names);
+    if let Some((_, replacement)) = REMOVED.iter().find(|(removed, _)| removed.eq_ignore_ascii_case(name)) {
+        return format!("the key {name} no longer exists: rename it to {replacement}");
+    }
+
+    let known = Configuration::keys().iter().chain(Member::keys()).map(|key| key.name);
     let nearest = known.min_by_key(|known| strsim::levenshtein(name, known)).expect("the table of keys is not empty");
     format!("unknown key {name:?}; did you mean {nearest:?}?")
 }

@@ -36,11 +36,8 @@ fn describe<T: Keyed>() -> impl Iterator<Item = (&'static KeyDescription, String
 /// The listing for a terminal.
 pub(crate) fn listing() -> String {
     let mut text = String::new();
-    for (KeyDescription { name, alias, allowed, help, .. }, default) in
-        sections().into_iter().flat_map(|(_, keys)| keys)
-    {
-        let older = alias.map(|alias| format!("; older name: {alias}")).unwrap_or_default();
-        let _ = writeln!(text, "{name}\n    {help}\n    allowed: {allowed}; default: {default}{older}\n");
+    for (KeyDescription { name, allowed, help, .. }, default) in sections().into_iter().flat_map(|(_, keys)| keys) {
+        let _ = writeln!(text, "{name}\n    {help}\n    allowed: {allowed}; default: {default}\n");
     }
     text
 }
@@ -164,21 +161,7 @@ pub(crate) fn page() -> String {
             let _ = writeln!(text, "| `{name}` | {allowed} | {default} | {help} |");
         }
     }
-    text + &derived_defaults() + &older_names()
-}
-
-/// The table of the keys that had another name.
-fn older_names() -> String {
-    let mut text = "\n## Older names\n\n\
-                    These names still work. A file may have both names of a key only with the same value.\n\n\
-                    | older name | key |\n|---|---|\n"
-        .to_owned();
-    for KeyDescription { name, alias, .. } in describe::<Configuration>().map(|(key, _)| key) {
-        if let Some(alias) = alias {
-            let _ = writeln!(text, "| `{alias}` | `{name}` |");
-        }
-    }
-    text
+    text + &derived_defaults()
 }
 
 /// The defaults with some values of `limits.memory_bytes`.

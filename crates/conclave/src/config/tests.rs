@@ -212,7 +212,7 @@ fn requests_that_another_limit_refuses_are_warned_of() {
     let warnings = |sections: &str| load(&file("", sections)).unwrap().warnings;
     assert_eq!(
         warnings(
-            "[limits]\nrequest_bytes = \"2MiB\"\n[etcd]\nmax_request_bytes = \"4MiB\"\n[zookeeper]\npacket_limit = \"3MiB\""
+            "[limits]\nrequest_bytes = \"2MiB\"\n[etcd]\nmax_request_bytes = \"4MiB\"\n[zookeeper]\nmax_request_bytes = \"3MiB\""
         ),
         [
             "etcd.max_request_bytes = 4194304 exceeds limits.request_bytes = 2097152, which applies",
@@ -224,7 +224,7 @@ fn requests_that_another_limit_refuses_are_warned_of() {
     assert_eq!(warnings(more), [warning]);
     let warning = "limits.request_bytes = 2097152 exceeds limits.queue_bytes = 1048576, which applies";
     assert_eq!(warnings("[limits]\nqueue_bytes = \"1MiB\""), [warning]);
-    let most = "[zookeeper]\npacket_limit = \"62MiB\"\n[limits]\nrequest_bytes = \"62MiB\"\nchange_bytes = \"62MiB\"\n\
+    let most = "[zookeeper]\nmax_request_bytes = \"62MiB\"\n[limits]\nrequest_bytes = \"62MiB\"\nchange_bytes = \"62MiB\"\n\
                 segment_bytes = \"1GiB\"\npeer_queue_bytes = \"1GiB\"";
     assert_eq!(
         warnings(most),
@@ -443,35 +443,42 @@ fn every_protocol_has_the_common_keys_of_a_listener() {
 }
 
 #[test]
-fn the_older_name_of_a_key_works_unless_it_contradicts_the_common_one() {
-    for (section, older) in [("zookeeper", "packet_limit"), ("kafka", "request_bytes"), ("rocketmq", "frame_bytes")] {
-        let common = format!("{section}.max_request_bytes");
-        let full = format!("{section}.{older}");
-        let with = |further: &str| load(&file("", &format!("[{section}]\n{older} = \"1MiB\"\n{further}")));
-        for further in ["", "max_request_bytes = 1048576"] {
-            assert_eq!(with(further).unwrap().configuration.show(&common), "1MiB");
-        }
-        let refused = with("max_request_bytes = \"2MiB\"").unwrap_err().to_string();
-        for part in [format!("{common} = \"2MiB\""), format!("{full} = \"1MiB\""), " contradicts ".to_owned()] {
-            assert!(refused.contains(&part), "{refused}");
-        }
-        assert_eq!(settable_on_all(&full, "1MiB"), Ok(()));
-        assert_eq!(clamped(&full, "1024KiB"), Ok(("1MiB".to_owned(), true)));
-        assert!(listing().contains(&format!("older name: {full}\n")));
+fn the_error_for_a_removed_key_names_the_key_that_takes_its_value() {
+    for (section, removed, key, value) in [
+        ("etcd", "unread_patience", "unread_timeout", "7s"),
+        ("kafka", "request_bytes", "max_request_bytes", "2MiB"),
+        ("kafka", "transfer_timeout", "receive_timeout", "7s"),
+        ("redis", "request_timeout", "receive_timeout", "7s"),
+        ("rocketmq", "frame_bytes", "max_request_bytes", "2MiB"),
+        ("rocketmq", "frame_timeout", "receive_timeout", "7s"),
+        ("sentinel", "request_timeout", "receive_timeout", "7s"),
+        ("zookeeper", "handshake_timeout", "receive_timeout", "7s"),
+        ("zookeeper", "leaderless_patience", "leaderless_timeout", "7s"),
+        ("zookeeper", "Packet_Limit", "max_request_bytes", "2MiB"),
+    ] {
+        let with = |name: &str| file("", &format!("[{section}]\n{name} = {value:?}"));
+        let error = format!("the key {section}.{removed} no longer exists: rename it to {section}.{key}");
+        check(&with(removed), &[&format!("folder/m1.toml:15: {error}")]);
+        assert_eq!(settable_on_all(&format!("{section}.{removed}"), value), Err(error));
+        assert_eq!(load(&with(key)).unwrap().configuration.show(&format!("{section}.{key}")), value);
     }
+    let refused = load(&file("", "[rocketmq]\ntls_required = true")).unwrap_err().to_string();
+    assert!(refused.contains("rename it to rocketmq.tls_mode, with \"required\" for true"), "{refused}");
 }
 
 #[test]
 fn the_tls_mode_is_a_known_word_and_agrees_with_the_older_keys() {
-    let with = |lines: &str| file("", &format!("[rocketmq]\ntls_certificate = \"c\"\ntls_key = \"k\"\n{lines}"));
+    let with = |lines: &str| file("", &format!("[zookeeper]\ntls_certificate = \"c\"\ntls_key = \"k\"\n{lines}"));
     assert!(load(&with("tls_mode = \"required\"\ntls_required = true")).is_ok());
     check(
         &with("tls_mode = \"on\""),
-        &["folder/m1.toml:17: rocketmq.tls_mode = \"on\" is invalid: use one of auto, off, optional, required"],
+        &["folder/m1.toml:17: zookeeper.tls_mode = \"on\" is invalid: use one of auto, off, optional, required"],
     );
     check(
-        &with("tls_mode = \"off\"\ntls_required = true"),
-        &["folder/m1.toml: rocketmq.tls_mode = \"off\" contradicts rocketmq.tls_required = true: remove one of them"],
+        &with("tls_mode = \"optional\"\ntls_required = true"),
+        &[
+            "folder/m1.toml: zookeeper.tls_mode = \"optional\" contradicts zookeeper.tls_required = true: remove one of them",
+        ],
     );
 }
 
@@ -479,17 +486,6 @@ fn the_tls_mode_is_a_known_word_and_agrees_with_the_older_keys() {
 fn one_key_sets_the_time_for_half_sent_requests_on_every_port() {
     for front_end in FRONT_ENDS {
         assert!(Configuration::find(&format!("{}.receive_timeout", front_end.name)).is_some(), "{}", front_end.name);
-    }
-    for older in [
-        "zookeeper.handshake_timeout",
-        "kafka.transfer_timeout",
-        "rocketmq.frame_timeout",
-        "sentinel.request_timeout",
-        "redis.request_timeout",
-    ] {
-        let mut configuration = Configuration::default();
-        configuration.read(older, "7s").unwrap();
-        assert_eq!(configuration.show(&format!("{}.receive_timeout", section_of(older))), "7s");
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 #[doc(hidden)]
-pub use settings::{Kind, Presence, SettingKey, key};
+pub use settings::{Kind, Presence, key};
 use tls::{Acceptor, TlsError};
 
 use crate::access::Exposure;
@@ -191,7 +191,7 @@ impl ListenerSettings {
 /// The table of the keys that fill a protocol's [`ListenerSettings`]. Every protocol gets the same keys.
 ///
 /// The arguments are the protocol's name, the path of the field in its settings, and notes that are appended to the help of keys.
-/// `max_request_bytes` takes its range, and `or` gives it an older name. `older` adds the older keys for TLS. The test below has all forms.
+/// `max_request_bytes` takes its range. `older` adds the older keys for TLS. The test below has all forms.
 #[macro_export]
 macro_rules! listener_keys {
     ($section:literal, $($field:ident).+, $notes:tt) => {
@@ -200,7 +200,7 @@ macro_rules! listener_keys {
     (@table $section:literal $field:tt {
         $(connections: $connections:literal,)?
         $(connections_per_address: $per_address:literal,)?
-        max_request_bytes($least:expr, $most:expr) $(or $alias:literal)?: $request:literal,
+        max_request_bytes($least:expr, $most:expr): $request:literal,
         $(tls_certificate: $certificate:literal,)?
         $(tls_key: $key:literal,)?
         $(tls_client_authorities: $authorities:literal,)?
@@ -211,10 +211,7 @@ macro_rules! listener_keys {
         &[
             $crate::listener_keys!(@key $section connections [$($connections)?] Count($field connections, 0, 10_000_000)),
             $crate::listener_keys!(@key $section connections_per_address [$($per_address)?] Count($field connections_per_address, 0, 10_000_000)),
-            $crate::listener_settings::SettingKey {
-                alias: [$(Some(concat!($section, ".", $alias)),)? None][0],
-                ..$crate::listener_keys!(@key $section max_request_bytes [$request] Bytes($field max_request_bytes, $least, $most))
-            },
+            $crate::listener_keys!(@key $section max_request_bytes [$request] Bytes($field max_request_bytes, $least, $most)),
             $crate::listener_keys!(@key $section tls_certificate [$($certificate)?] OptionalText($field tls.certificate)),
             $crate::listener_keys!(@key $section tls_key [$($key)?] OptionalText($field tls.key)),
             $crate::listener_keys!(@key $section tls_client_authorities [$($authorities)?] OptionalText($field tls.client_authorities)),
@@ -259,7 +256,7 @@ macro_rules! listener_keys {
 mod tests {
     use std::net::IpAddr;
 
-    use settings::{KIB, Keys, MIB, Section};
+    use settings::{KIB, Keys, MIB, Section, SettingKey};
 
     use super::*;
 
@@ -277,7 +274,7 @@ mod tests {
     impl settings::Values for Settings {}
 
     const LISTENER_KEYS: &[SettingKey<Settings>] = crate::listener_keys!("x", listener, {
-        max_request_bytes(KIB, MIB) or "frame_bytes": "Beyond it the connection is closed.",
+        max_request_bytes(KIB, MIB): "Beyond it the connection is closed.",
         older: [tls_required, tls_on_plain_port],
     });
     const KEYS: Keys<Settings> = &[LISTENER_KEYS];
@@ -294,8 +291,7 @@ mod tests {
 
     #[test]
     fn the_keys_fill_the_limits_and_have_the_help_of_frame_and_protocol() {
-        let settings = read("connections=2 connections_per_address=1 frame_bytes=4KiB");
-        assert_eq!(settings, read("connections=2 connections_per_address=1 max_request_bytes=4096"));
+        let settings = read("connections=2 connections_per_address=1 max_request_bytes=4KiB");
         assert_eq!(settings.max_request_bytes, 4096);
         let limiter = settings.open("x", Path::new(""), &[]).unwrap().limiter;
         let permits = [1, 1, 2, 3].map(|host| limiter.acquire(IpAddr::from([10, 0, 0, host])));

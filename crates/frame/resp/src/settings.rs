@@ -57,7 +57,7 @@ impl PortSettings {
 #[macro_export]
 macro_rules! port_keys {
     ($section:literal, $field:ident) => {{
-        use $crate::keys::{KIB, Kind, MIB, Presence, SettingKey, key, seconds};
+        use $crate::keys::{KIB, Kind, MIB, Presence, key, seconds};
         &[
             key(
                 concat!($section, ".password_file"),
@@ -71,13 +71,12 @@ macro_rules! port_keys {
                 Presence::Default,
                 "User name that clients send with the password. Without it, the user is `default`.",
             ),
-            SettingKey {
-                name: concat!($section, ".receive_timeout"),
-                alias: Some(concat!($section, ".request_timeout")),
-                kind: Kind::Time(|section| &mut section.$field.receive_timeout, seconds(1), seconds(3600)),
-                presence: Presence::Default,
-                help: "Time for a client to send the rest of a command, or to read a reply. Beyond it the connection is closed.",
-            },
+            key(
+                concat!($section, ".receive_timeout"),
+                Kind::Time(|section| &mut section.$field.receive_timeout, seconds(1), seconds(3600)),
+                Presence::Default,
+                "Time for a client to send the rest of a command, or to read a reply. Beyond it the connection is closed.",
+            ),
             key(
                 concat!($section, ".subscriptions"),
                 Kind::Count(|section| &mut section.$field.subscriptions, 1, 1_000_000),

@@ -4,7 +4,7 @@
 ///
 /// The fields of the first block have no key. The head of the second names the table, the section, the type of the whole section,
 /// and the path from there to this structure. Each of its fields has a type, a default and a [`Kind`](crate::Kind).
-/// `as` names a key that differs from its field, and `or` an older name. The test below shows all forms.
+/// `as` names a key that differs from its field. The test below shows all forms.
 #[macro_export]
 macro_rules! section {
     (
@@ -12,7 +12,7 @@ macro_rules! section {
         $visibility:vis struct $name:ident { $($(#[$about:meta])* $plain:ident: $plain_type:ty = $initial:expr;)* }
         $table_visibility:vis const $table:ident: $section:literal in $whole:ident $path:tt {$(
             $(#[doc = $help:literal])+
-            $field:ident $(as $key:literal)? $(or $older:literal)?: $type:ty = $default:expr => $kind:ident $(($($range:expr),+))?;
+            $field:ident $(as $key:literal)?: $type:ty = $default:expr => $kind:ident $(($($range:expr),+))?;
         )+}
     ) => {
         $(#[$attribute])*
@@ -33,7 +33,7 @@ macro_rules! section {
                 $crate::Kind::$kind($crate::section!(@field $whole $path $field) $($(, $range)+)?),
                 $crate::Presence::Default,
                 concat!($($help),+).trim_ascii_start(),
-            )$(.or(concat!($section, ".", $older)))?
+            )
         ),+];
     };
     (@name $section:literal $field:ident) => { concat!($section, ".", stringify!($field)) };
@@ -68,7 +68,7 @@ mod tests {
         const OWN: "x" in Settings[] {
             /// Tries.
             /// Further ones fail.
-            tries or "attempts": u8 = 3 => Count(1, 9);
+            tries: u8 = 3 => Count(1, 9);
         }
     }
 
@@ -100,7 +100,7 @@ mod tests {
         ];
         assert_eq!(keys, expected);
         assert_eq!([section.show("x.tries"), section.show("x.cache_bytes")], ["3", "2KiB"]);
-        for (key, value) in [("x.attempts", "7"), ("x.cache_bytes", "4KiB"), ("x.name", "a")] {
+        for (key, value) in [("x.tries", "7"), ("x.cache_bytes", "4KiB"), ("x.name", "a")] {
             section.read(key, value).unwrap();
         }
         let Settings { tries, cache, name } = section.values();

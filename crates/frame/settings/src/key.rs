@@ -8,8 +8,6 @@ use crate::{KeyDescription, Kind};
 pub struct SettingKey<T: 'static> {
     /// The dotted name, as in `timing.heartbeat`.
     pub name: &'static str,
-    /// An older name, which still works.
-    pub alias: Option<&'static str>,
     /// What may stand there and where it goes.
     pub kind: Kind<T>,
     /// Whether it must be stated.
@@ -19,25 +17,11 @@ pub struct SettingKey<T: 'static> {
 }
 
 impl<T> SettingKey<T> {
-    /// The same key, which also has this older name.
-    #[must_use]
-    pub const fn or(mut self, alias: &'static str) -> SettingKey<T> {
-        self.alias = Some(alias);
-        self
-    }
-
-    /// Whether this is its name or its older name.
-    #[must_use]
-    pub fn is_named(&self, name: &str) -> bool {
-        self.name == name || self.alias == Some(name)
-    }
-
     /// The key for people and for files.
     #[must_use]
     pub fn describe(&self) -> KeyDescription {
         KeyDescription {
             name: self.name,
-            alias: self.alias,
             allowed: self.kind.allowed(),
             quoted: self.kind.quoted(),
             presence: self.presence,
@@ -66,7 +50,7 @@ pub type Keys<T> = &'static [&'static [SettingKey<T>]];
 
 /// A line of such a table.
 pub const fn key<T>(name: &'static str, kind: Kind<T>, presence: Presence, help: &'static str) -> SettingKey<T> {
-    SettingKey { name, alias: None, kind, presence, help }
+    SettingKey { name, kind, presence, help }
 }
 
 /// A span of time, for the ends of a range.

@@ -12,8 +12,6 @@ use crate::{Keys, Presence, SettingKey, Values};
 pub struct KeyDescription {
     /// The dotted name.
     pub name: &'static str,
-    /// An older name, which still works.
-    pub alias: Option<&'static str>,
     /// What may stand there.
     pub allowed: String,
     /// Whether a value stands between quotes in TOML.
@@ -25,11 +23,6 @@ pub struct KeyDescription {
 }
 
 impl KeyDescription {
-    /// Its name, and its older name if it has one.
-    pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        [self.name].into_iter().chain(self.alias)
-    }
-
     /// Whether its value is the name of a file that the member reads. Such keys end alike in all sections.
     #[must_use]
     pub fn names_file(&self) -> bool {
@@ -70,7 +63,7 @@ impl Section {
         self.0.keys()
     }
 
-    /// Reads `text` as the value of the key `name`, which is a name or older name of one of [`Section::keys`].
+    /// Reads `text` as the value of the key `name`, which is one of [`Section::keys`].
     ///
     /// # Errors
     /// What is wrong and what is allowed, without the key's name.
@@ -135,7 +128,7 @@ impl<T> TypedSection<T> {
     }
 
     fn key(&self, name: &str) -> &'static SettingKey<T> {
-        self.all().find(|key| key.is_named(name)).expect("the caller took the name from the table")
+        self.all().find(|key| key.name == name).expect("the caller took the name from the table")
     }
 }
 

@@ -31,7 +31,7 @@ settings::section! {
         /// A partition with three replicas takes 54 bytes.
         alter_partition_bytes: usize = 16 << 20 => Bytes(64 * KIB, GIB);
         /// Time in which a client must finish a request that it has begun, or read an answer. After it the connection is closed.
-        receive_timeout or "transfer_timeout": Duration = seconds(30) => Time(milliseconds(100), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(milliseconds(100), seconds(3600));
         /// Size of the metadata log after which its older half is dropped. Brokers that need it get a snapshot.
         log_bytes: usize = 64 << 20 => Bytes(64 * KIB, GIB);
         /// Interval at which preferred leaders and unclean elections are checked (`leader.imbalance.check.interval.seconds`).
@@ -209,7 +209,7 @@ pub(crate) const KEYS: Keys<Settings> = &[PORT, LISTENER, RULES, FIRST_RELEASE, 
 const LISTENER: &[SettingKey<Settings>] = frontend::listener_keys!("kafka", listener, {
     connections: "A broker has about five.",
     connections_per_address: "Kafka: `max.connections.per.ip`.",
-    max_request_bytes(64 * KIB, 64 * MIB) or "request_bytes": "Beyond it the connection is closed. Kafka: `socket.request.max.bytes`.",
+    max_request_bytes(64 * KIB, 64 * MIB): "Beyond it the connection is closed. Kafka: `socket.request.max.bytes`.",
     tls_certificate: "Brokers then map the controller listener to `SSL`.",
     tls_client_authorities: "Kafka: `ssl.client.auth=required`.",
     tls_client_optional: "Kafka: `ssl.client.auth=requested`.",

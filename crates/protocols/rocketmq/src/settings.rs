@@ -16,7 +16,7 @@ settings::section! {
     }
     const OWN_KEYS: "rocketmq" in RocketMqSettings[] {
         /// Time for a client to send the rest of a request, or to read an answer. Beyond it the connection is closed.
-        receive_timeout or "frame_timeout": Duration = seconds(30) => Time(seconds(1), seconds(3600));
+        receive_timeout: Duration = seconds(30) => Time(seconds(1), seconds(3600));
         /// Memory for the encoded routes of topics. Further routes are encoded for each request.
         route_cache_bytes: usize = 32 << 20 => Bytes(KIB, 1024 * MIB);
         /// Time without a request after which a connection is closed (`serverChannelMaxIdleTimeSeconds`).
@@ -53,13 +53,12 @@ impl RocketMqSettings {
 }
 
 const LISTENER_KEYS: &[SettingKey<RocketMqSettings>] = frontend::listener_keys!("rocketmq", listener, {
-    max_request_bytes(64 * KIB, 64 * MIB) or "frame_bytes": "Beyond it the connection is closed. RocketMQ: `com.rocketmq.remoting.frameMaxLength`.",
+    max_request_bytes(64 * KIB, 64 * MIB): "Beyond it the connection is closed. RocketMQ: `com.rocketmq.remoting.frameMaxLength`.",
     tls_certificate: "RocketMQ: `tls.server.certPath`.",
     tls_key: "RocketMQ: `tls.server.keyPath`.",
     tls_client_authorities: "RocketMQ: `tls.server.trustCertPath`.",
     tls_client_optional: "RocketMQ: `tls.server.need.client.auth=optional`.",
     tls_mode: "With a certificate, the default is `optional`. RocketMQ: `tls.server.mode`.",
-    older: [tls_required],
 });
 
 /// All keys.

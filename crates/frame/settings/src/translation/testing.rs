@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use toml::{Table, Value};
 
 use super::{ClientPort, Schema};
-use crate::{KeyDescription, Section};
+use crate::Section;
 
 /// The configuration of a program that has a single protocol.
 pub struct OneProtocol {
@@ -26,7 +26,7 @@ pub struct Translated {
 
 impl OneProtocol {
     fn has(&self, key: &str) -> bool {
-        self.section.keys().iter().flat_map(KeyDescription::names).any(|name| name == key)
+        self.section.keys().iter().any(|known| known.name == key)
     }
 
     /// Reads a translation.

@@ -53,7 +53,7 @@ settings::section! {
         /// Maximum number of concurrent large ranges, snapshots and hashes. Further ones wait up to ten times `limits.request_timeout`.
         max_large_ranges: usize = 32 => Count(1, 400);
         /// Time after which an unread large response or a half-sent large request is cancelled, if others wait for its thread or memory.
-        unread_timeout or "unread_patience": Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));
+        unread_timeout: Duration = seconds(5) => Time(milliseconds(100), seconds(86_400));
         // Ranges and transactions that only read are sent piece by piece, and need no such limit.
         /// Maximum size of the response to a writing transaction, or to a delete with previous values. At most 62 MiB apply.
         max_txn_answer_bytes: usize = 8 << 20 => Bytes(KIB, 1024 * MIB);

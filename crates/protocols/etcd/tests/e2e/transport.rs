@@ -147,12 +147,6 @@ async fn a_connection_beyond_the_limit_is_closed_and_the_others_are_served() {
     live.stop().await;
 }
 
-#[test]
-fn the_older_name_of_the_unread_timeout_works() {
-    let settings = described(&[("etcd.unread_patience", "7s")]);
-    assert_eq!(settings.values::<EtcdOptions>().unread_timeout, Duration::from_secs(7));
-}
-
 #[tokio::test]
 async fn files_for_encryption_are_relative_to_the_configuration() {
     let folder = tempfile::tempdir().unwrap();

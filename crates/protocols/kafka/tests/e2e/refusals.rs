@@ -6,7 +6,7 @@ use crate::client::{CLUSTER_ID, Member, fetch, registration};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_ends_its_own_connection_only() {
-    let member = Member::start(&[("kafka.request_bytes", "64KiB")]).await;
+    let member = Member::start(&[("kafka.max_request_bytes", "64KiB")]).await;
     let mut bystander = member.connect().await;
     let frames: [&[u8]; 6] = [
         b"",

@@ -69,9 +69,9 @@ settings::section! {
         total_watch_bytes: Option<usize> = None => OptionalBytes(64 * KIB, 1024 * GIB, "that of 16 addresses");
         /// Timeout for the first request of a connection.
         /// Later requests and responses have this time or the session timeout, whichever is longer.
-        receive_timeout or "handshake_timeout": Duration = seconds(10) => Time(milliseconds(100), seconds(600));
+        receive_timeout: Duration = seconds(10) => Time(milliseconds(100), seconds(600));
         /// Time without a leader after which all connections close. Each closes earlier, after a sixth of its session timeout.
-        leaderless_timeout or "leaderless_patience": Duration = seconds(10) => Time(milliseconds(100), seconds(600));
+        leaderless_timeout: Duration = seconds(10) => Time(milliseconds(100), seconds(600));
         /// Interval at which empty containers and expired nodes are deleted (`znode.container.checkIntervalMs`).
         container_check: Duration = seconds(60) => Time(milliseconds(10), seconds(86_400));
         /// Superuser as `user:hash` (`DigestAuthenticationProvider.superDigest`).

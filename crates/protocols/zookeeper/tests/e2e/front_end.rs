@@ -171,13 +171,3 @@ fn settings_that_contradict_each_other_are_found() {
     assert!(found(&[("zookeeper.digest_users", "users")]).contains("zookeeper.digest_users has no effect"));
     assert!(found(&[("zookeeper.advertised_addresses", "7")]).contains("zookeeper.advertised_addresses: "));
 }
-
-#[test]
-fn the_older_names_of_keys_still_work() {
-    for (older, newer, value) in
-        [("packet_limit", "max_request_bytes", "2MiB"), ("leaderless_patience", "leaderless_timeout", "3s")]
-    {
-        let newer = format!("zookeeper.{newer}");
-        assert_eq!(section(&[(&format!("zookeeper.{older}"), value)]).show(&newer), value, "{older}");
-    }
-}
