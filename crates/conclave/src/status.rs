@@ -11,11 +11,12 @@ use admin::client::Credentials;
 use admin::client::{HttpError, get_json_slow};
 use admin::overview::{self, Answer, OpenProblem, Overview, ProtocolRow};
 use admin::source::Source;
-use admin::{QUOTA_PROBLEMS, SizesReport, ViewReport, size};
+use admin::{QUOTA_PROBLEMS, SizesReport, ViewReport};
 use anyhow::bail;
 use frontend::view::Problem;
 use frontend::view::browser::Size;
 use hyper::StatusCode;
+use plumbing::human::size;
 use tokio::time::error::Elapsed;
 
 use crate::cluster::Cluster;

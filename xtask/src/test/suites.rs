@@ -440,6 +440,7 @@ pub(super) const CI_PATHS: &[&str] = &[
     "STYLE.md",
     "bench/",
     "clippy.toml",
+    "crates/base/plumbing/",
     "crates/base/reload/",
     "crates/base/tls/",
     "contributing/",

@@ -25,7 +25,7 @@ const CONSOLE: &str = "frame/console";
 /// A crate that several protocols share belongs to `frame`. No protocol depends on another one: a crate that is built
 /// on a protocol belongs to `services`.
 const LAYERS: [Layer; 8] = [
-    Layer { folder: "base", may_use: &["base/reload"] },
+    Layer { folder: "base", may_use: &["base/plumbing", "base/reload"] },
     Layer { folder: "core", may_use: &["base", "core"] },
     Layer { folder: "frame", may_use: &["base", "frame", "core/node", "core/state", "core/backup"] },
     Layer { folder: "formats", may_use: &["base"] },
@@ -39,7 +39,7 @@ const LAYERS: [Layer; 8] = [
 const FEW: usize = 6;
 
 /// Small crates without asynchronous code: the crates of ours that each may use, and the most dependencies from outside.
-const SMALL: [(&str, &[&str], usize); 11] = [
+const SMALL: [(&str, &[&str], usize); 12] = [
     ("core/raft", &[], 0),
     ("core/log", &["base/os"], FEW),
     ("core/state", &[], FEW),
@@ -49,6 +49,7 @@ const SMALL: [(&str, &[&str], usize); 11] = [
     ("frame/settings", &[], FEW),
     ("base/external-sort", &[], FEW),
     ("base/os", &[], FEW),
+    ("base/plumbing", &[], 0),
     ("formats/etcd-bolt", &[], 0),
     ("formats/zookeeper-data", &["base/external-sort"], FEW),
 ];

@@ -8,6 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
+use plumbing::human::size;
 use settings::kind::read_bytes;
 use settings::translation::request_limits::REQUEST_FRAME_BYTES;
 use settings::{KIB, LEAST_MEMORY_BYTES, MIB, MemoryKey};
@@ -15,7 +16,6 @@ use settings::{KIB, LEAST_MEMORY_BYTES, MIB, MemoryKey};
 use super::advice::WINDOW_BYTES;
 use super::keys::quotas::with_tables;
 use super::{Configuration, Keyed as _};
-use crate::preflight::size;
 use crate::protocols::{FRONT_ENDS, components};
 
 const HARD_QUOTA: &str = "quota.hard_bytes";

@@ -2,10 +2,11 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
-use admin::{size, time_format};
+use admin::time_format;
 use anyhow::Context as _;
 use console::data::{Item, Kind, Operation, Version};
 use frontend::view::browser::{Size, Sizes};
+use plumbing::human::size;
 use serde::Serialize;
 
 use super::client::Client;

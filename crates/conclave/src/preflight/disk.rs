@@ -8,9 +8,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
+use plumbing::human::size;
 use rustix::fs::statvfs;
 
-use super::finding::{Check, Finding, size};
+use super::finding::{Check, Finding};
 use super::folder::existing;
 use crate::config::{Configuration, Need};
 

@@ -119,17 +119,6 @@ pub(super) fn json(member: &str, findings: &[Finding], ports: &[PortAccess]) -> 
     serde_json::to_string(&Report { member, findings, ports })
 }
 
-/// A number of bytes for people, rounded down to a tenth of its unit.
-pub(crate) fn size(bytes: u64) -> String {
-    const MIB: u64 = 1 << 20;
-    const GIB: u64 = 1 << 30;
-    let (unit, name) = if bytes >= GIB { (GIB, "GiB") } else { (MIB, "MiB") };
-    match (bytes / unit, bytes % unit * 10 / unit) {
-        (whole, 0) => format!("{whole} {name}"),
-        (whole, tenth) => format!("{whole}.{tenth} {name}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -142,11 +131,5 @@ mod tests {
         let expected =
             r#"{"member":"m1","findings":[{"severity":"error","check":"old-service","message":"a: b"}],"ports":[]}"#;
         assert_eq!(json("m1", &findings[..1], &[]).unwrap(), expected);
-    }
-
-    #[test]
-    fn sizes_have_one_digit_behind_the_point_at_most() {
-        let sizes = [0, 1 << 20, 800 << 20, 1 << 30, (1 << 30) + (1 << 29), u64::MAX].map(size);
-        assert_eq!(sizes, ["0 MiB", "1 MiB", "800 MiB", "1 GiB", "1.5 GiB", "17179869183.9 GiB"]);
     }
 }

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use backup::check_backup;
 use node::Limits;
+use plumbing::human::size;
 
-use super::finding::{Check, Finding, size};
+use super::finding::{Check, Finding};
 use crate::config::Configuration;
 use crate::protocols::FRONT_ENDS;
 

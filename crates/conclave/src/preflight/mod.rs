@@ -36,7 +36,6 @@ use std::time::Duration;
 use anyhow::bail;
 use tokio::time::timeout;
 
-pub(crate) use self::finding::size;
 use self::finding::{Check, Finding, Severity};
 pub(crate) use self::loopback::refuse_loopback_name;
 use crate::config::{self, Configuration};

@@ -4,9 +4,10 @@ use std::fs;
 
 use admin::container;
 use node::Limits;
+use plumbing::human::size;
 use rustix::process::{Resource, getrlimit};
 
-use super::finding::{Check, Finding, size};
+use super::finding::{Check, Finding};
 use crate::config::Configuration;
 use crate::open_files::{self, OpenFiles};
 

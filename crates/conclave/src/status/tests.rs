@@ -162,7 +162,7 @@ fn the_screen_shows_what_holds_memory_and_disk() {
     let shown = screen(&[older(1, &[1, 2]), Answer { report: Ok(report), ..silent(2) }]);
     let expected = "
 MEMORY  RESIDENT  LIMIT  DATA     HISTORY  LOG  CLIENTS
-m2      5.0 MiB   -      1.5 KiB  7 B      8 B  9 B
+m2      5 MiB     -      1.5 KiB  7 B      8 B  9 B
 
 DISK  LOG  SNAPSHOTS  RESERVE  FREE  SET ASIDE
 m2    1 B  2 B        3 B      4 B   5 B

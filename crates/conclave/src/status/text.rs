@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 
 use admin::overview::{MemberRow, OpenProblem, Overview, ProtocolRow};
-use admin::{CertificateRow, ProtocolState, shell_word, size, time_format};
+use admin::{CertificateRow, ProtocolState, shell_word, time_format};
 use frontend::view::Severity;
+use plumbing::human::size;
 
 use crate::terminal::{Paint, Style, printable, table};
 

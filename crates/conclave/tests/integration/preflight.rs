@@ -96,7 +96,7 @@ fn all_problems_are_told_at_once_until_they_are_ignored() {
     assert!(message("error", "folder").contains("corrupt `identity` file"), "{report}");
     assert!(message("error", "certificates").contains("none.pem"), "{report}");
     assert!(message("warning", "filesystem").contains("tmpfs"), "{report}");
-    assert!(message("warning", "memory").contains("quota.hard_bytes is 1024 GiB"), "{report}");
+    assert!(message("warning", "memory").contains("quota.hard_bytes is 1 TiB"), "{report}");
     assert!(message("warning", "files").contains("the limit is 1000"), "{report}");
     assert_eq!(told.status.code(), Some(1));
     // Each problem is told once: neither by the connection to the member without an address, nor by the handshake.

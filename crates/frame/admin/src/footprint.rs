@@ -1,6 +1,7 @@
 //! Holders of a member's memory and disk, for `/status`, `/metrics` and `conclave status`. Nothing is counted here.
 
 use node::Handle;
+use plumbing::human::size;
 use serde::{Deserialize, Serialize};
 
 use crate::Report;
@@ -64,14 +65,4 @@ pub(crate) fn disk_advice(report: &Report) -> String {
          compact nearly all old revisions.{aside}",
         report.name
     )
-}
-
-/// Bytes for people, rounded down to a tenth of their unit.
-#[must_use]
-pub fn size(bytes: u64) -> String {
-    let units = [(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match units.into_iter().find(|(unit, _)| bytes >= *unit) {
-        Some((unit, name)) => format!("{}.{} {name}", bytes / unit, bytes % unit * 10 / unit),
-        None => format!("{bytes} B"),
-    }
 }

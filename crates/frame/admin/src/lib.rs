@@ -100,7 +100,7 @@ pub use audit::AuditReport;
 pub use caller::Caller;
 pub use certificates::{CertificateFile, CertificateRow};
 pub use findings::FindingReport;
-pub use footprint::{MemoryReport, size};
+pub use footprint::MemoryReport;
 use host::Host;
 pub use host::{HostOptions, HostReport};
 use host_check::Hosts;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use frontend::view::Problem;
 use node::Status;
+use plumbing::human::size;
 
 use crate::Report;
-use crate::footprint::{disk_advice, is_nearly_full, size};
+use crate::footprint::{disk_advice, is_nearly_full};
 
 /// A quota is full with less than this part of it left: it refuses a write that does not fit, so the data stay below it.
 const QUOTA_LEFT: u64 = 32;

@@ -209,7 +209,7 @@ fn the_problem_of_a_full_disk_names_what_takes_the_room() {
         why: String::new(),
     };
     let advice = member_problems(&Report::of(&Status { shortage: Some(full), ..leading() })).remove(0).advice;
-    assert!(advice.starts_with("m2 has snapshots 3.0 GiB, log 1.0 MiB, reserve 2 B, free 4 B."), "{advice}");
+    assert!(advice.starts_with("m2 has snapshots 3 GiB, log 1 MiB, reserve 2 B, free 4 B."), "{advice}");
     assert!(advice.contains("data 123 B and history 45 B"), "{advice}");
     assert!(advice.contains("all members compact"), "{advice}");
 }

@@ -1,4 +1,4 @@
-//! Numbers, sizes and times for people. Times are in the user's zone. Figures are rounded down, so none shows a limit that is not reached.
+//! Numbers and times for people. Times are in the user's zone. Figures are rounded down, so none shows a limit that is not reached.
 
 use std::time::Duration;
 
@@ -24,13 +24,6 @@ pub(crate) fn count(number: u64) -> String {
         0..1000 => number.to_string(),
         _ => format!("{},{:03}", count(number / 1000), number % 1000),
     }
-}
-
-/// A size in its largest binary unit: "1.2 GiB".
-pub(crate) fn size(bytes: u64) -> String {
-    let power = bytes.max(1).ilog2() / 10;
-    let unit = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"][power as usize];
-    format!("{} {unit}", quotient(bytes.into(), 1 << (10 * power)))
 }
 
 /// CPU time for each second, from thousandths of a core: "0.04".

@@ -19,11 +19,12 @@ mod table;
 mod tests;
 mod user_text;
 
-pub(crate) use figures::{ago, clock, cores, count, date, duration, percent, size, time, value};
+pub(crate) use figures::{ago, clock, cores, count, date, duration, percent, time, value};
 pub(crate) use forms::{TOKEN_FIELD, button, danger_button, field, form, hidden, search_form, upload_form};
 pub(crate) use layout::{Section, Viewer};
 pub(crate) use page::Page;
 pub(crate) use parts::{Tone, badge, command, empty, facts, figure, heading, notice, section, tabs, verdict};
+pub(crate) use plumbing::human::size;
 pub(crate) use regions::{live, live_list, live_on_request};
 pub(crate) use table::Table;
 pub(crate) use user_text::{block, name, text, visible};

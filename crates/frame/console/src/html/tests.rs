@@ -48,8 +48,6 @@ fn long_names_are_cut_between_characters() {
 #[test]
 fn figures_are_rounded_down() {
     assert_eq!([0, 999, 1000, 1_002_003].map(count), ["0", "999", "1,000", "1,002,003"]);
-    let sizes = [0, 1023, 1024, 1536, 10_239, 20_000, 8 << 30, u64::MAX].map(size);
-    assert_eq!(sizes, ["0 B", "1023 B", "1 KiB", "1.5 KiB", "9.9 KiB", "19 KiB", "8 GiB", "15 EiB"]);
     let shares = [(0, 5), (1, 1000), (999, 1000), (u64::MAX, u64::MAX), (1, 0)].map(|(part, all)| percent(part, all));
     assert_eq!(shares, ["0 %", "< 1 %", "99 %", "100 %", "–"]);
     let spans = [0, 4, 40, 950, 41_900, 1_250_000, 59_900_000, 7_199_000_000, 7_200_000_000, 172_800_000_000];

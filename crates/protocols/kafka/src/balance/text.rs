@@ -1,5 +1,7 @@
 //! The status and the plan as text for a terminal. Knows no connection.
 
+use plumbing::human::size;
+
 use super::json::{BrokerChange, BrokerStatus, MoveStatus, Plan, PlannedMove, Reassignment, Status, Waiting};
 
 /// The moves that a text lists. `--json` has more.
@@ -49,9 +51,9 @@ pub(super) fn progress(status: &Status) -> String {
 }
 
 pub(super) fn plan(plan: &Plan) -> String {
-    let size = plan.bytes.map_or_else(String::new, |total| format!(" of {}", bytes(total)));
+    let total = plan.bytes.map_or_else(String::new, |total| format!(" of {}", size(total)));
     let mut head = vec![format!(
-        "The plan has {}{size} and {}. The lower bound is {}. This dry run changes nothing.",
+        "The plan has {}{total} and {}. The lower bound is {}. This dry run changes nothing.",
         counted(plan.move_count, "move"),
         counted(plan.leader_changes, "leader change"),
         counted(plan.lower_bound, "move")
@@ -85,13 +87,13 @@ fn broker_row(broker: &BrokerStatus) -> [String; 7] {
         format!("{}{drain}", broker.state),
         broker.replicas.to_string(),
         broker.preferred_leaders.to_string(),
-        or_dash(broker.bytes.map(bytes)),
+        or_dash(broker.bytes.map(size)),
         or_dash(broker.disk_used_percent.map(|percent| format!("{percent} %"))),
     ]
 }
 
 fn move_row(one: &MoveStatus) -> [String; 5] {
-    let lag = or_dash(one.lag_bytes.map(bytes)) + if one.is_stalled { ", stalled" } else { "" };
+    let lag = or_dash(one.lag_bytes.map(size)) + if one.is_stalled { ", stalled" } else { "" };
     [one.partition.clone(), one.from.to_string(), one.to.to_string(), lag, one.cause.clone()]
 }
 
@@ -102,7 +104,7 @@ fn reassignment_row(one: &Reassignment) -> [String; 3] {
 }
 
 fn planned_row(one: &PlannedMove) -> [String; 5] {
-    [one.partition.clone(), one.from.to_string(), one.to.to_string(), or_dash(one.bytes.map(bytes)), one.cause.clone()]
+    [one.partition.clone(), one.from.to_string(), one.to.to_string(), or_dash(one.bytes.map(size)), one.cause.clone()]
 }
 
 fn change_row(BrokerChange { broker, rack, before, after }: &BrokerChange) -> [String; 5] {
@@ -112,7 +114,7 @@ fn change_row(BrokerChange { broker, rack, before, after }: &BrokerChange) -> [S
         or_dash(rack.clone()),
         change(before.replicas.to_string(), after.replicas.to_string()),
         change(before.preferred_leaders.to_string(), after.preferred_leaders.to_string()),
-        change(or_dash(before.bytes.map(bytes)), or_dash(after.bytes.map(bytes))),
+        change(or_dash(before.bytes.map(size)), or_dash(after.bytes.map(size))),
     ]
 }
 
@@ -156,14 +158,6 @@ pub(super) fn printable(text: &str) -> String {
 
 fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
-}
-
-fn bytes(count: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    match count.max(1).ilog(1024) {
-        0 => format!("{count} B"),
-        power => format!("{:.1} {}", count as f64 / (1u64 << (10 * power)) as f64, UNITS[power as usize]),
-    }
 }
 
 #[cfg(test)]
@@ -212,6 +206,5 @@ REASSIGNED BY A CLIENT  FROM  TO
 logs-0                  -     3,4
 ";
         assert_eq!(status(&shown), expected);
-        assert_eq!([0, 1024, u64::MAX].map(bytes), ["0 B", "1.0 KiB", "16.0 EiB"]);
     }
 }

@@ -1,6 +1,7 @@
 //! Groups, their status and their plans as text for a terminal. Knows no connection.
 
 use frontend::view::browser::{GridMove, Urgency};
+use plumbing::human::size;
 
 use super::GroupStatus;
 use crate::group::{Plan, ShardView};
@@ -74,12 +75,12 @@ pub(super) fn status(head: &GroupStatus, survey: &Survey<'_>) -> String {
     let workers = survey.workers.values().map(|worker| {
         let value = &worker.value;
         let load = &worker.load;
-        let disk = value.disk.map(|disk| format!("{} of {}", bytes(disk.free), bytes(disk.total)));
+        let disk = value.disk.map(|disk| format!("{} of {}", size(disk.free), size(disk.total)));
         let [weight, replicas, primaries] =
             [value.weight, load.replicas, load.primaries].map(|count| count.to_string());
         let disk = disk.unwrap_or_default();
         let state = survey.worker_state(worker);
-        [worker.name.clone(), value.zone.clone(), weight, replicas, primaries, size(load.bytes), disk, state]
+        [worker.name.clone(), value.zone.clone(), weight, replicas, primaries, known_size(load.bytes), disk, state]
     });
     paragraphs([
         [headline(&head.group, &head.status)].into_iter().chain(faults(head)).collect(),
@@ -110,7 +111,7 @@ fn under_way(step: &GridMove) -> String {
 }
 
 pub(super) fn plan(plan: &Plan) -> String {
-    let total = if plan.bytes > 0 { format!(" of {}", bytes(plan.bytes)) } else { String::new() };
+    let total = if plan.bytes > 0 { format!(" of {}", size(plan.bytes)) } else { String::new() };
     let mut head = vec![format!(
         "The plan has {}{total} and {}. The lower bound is {}. This dry run changes nothing.",
         counted(plan.moves.len() as u64, "copy", "copies"),
@@ -131,11 +132,11 @@ pub(super) fn plan(plan: &Plan) -> String {
         let after = &worker.after;
         let replicas = change(before.replicas.to_string(), after.replicas.to_string());
         let primaries = change(before.primaries.to_string(), after.primaries.to_string());
-        [worker.name.clone(), replicas, primaries, change(size(before.bytes), size(after.bytes))]
+        [worker.name.clone(), replicas, primaries, change(known_size(before.bytes), known_size(after.bytes))]
     });
     let moves = plan.moves.iter().map(|one| {
         let from = one.from.clone().unwrap_or_default();
-        let bytes = one.bytes.map(bytes).unwrap_or_default();
+        let bytes = one.bytes.map(size).unwrap_or_default();
         [one.shard.clone(), from, one.to.clone(), bytes, one.cause.clone()]
     });
     paragraphs([
@@ -185,13 +186,6 @@ fn paragraphs<const COUNT: usize>(all: [Vec<String>; COUNT]) -> String {
 }
 
 /// A sum of sizes. It is 0 if none is known.
-fn size(sum: u64) -> String {
-    if sum == 0 { String::new() } else { bytes(sum) }
-}
-
-fn bytes(count: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let power = count.max(1).ilog(1024);
-    let tenths = (u128::from(count) * 10) >> (10 * power);
-    if power == 0 { format!("{count} B") } else { format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[power as usize]) }
+fn known_size(sum: u64) -> String {
+    if sum == 0 { String::new() } else { size(sum) }
 }

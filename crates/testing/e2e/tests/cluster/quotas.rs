@@ -25,7 +25,7 @@ async fn etcd_writes_and_is_healthy_when_zookeeper_has_filled_the_quota() {
     wait_for_words(
         "status",
         status,
-        &["The data take 1.9 MiB of 2.0 MiB.", "The largest prefixes: zookeeper// (1.9 MiB)"],
+        &["The data take 1.9 MiB of 2 MiB.", "The largest prefixes: zookeeper// (1.9 MiB)"],
     );
 
     let mut etcd = etcd_client::Client::connect([&member.etcd], None).await.unwrap();
