@@ -1,32 +1,18 @@
 //! Terminal output: all text for standard output and errors, with colours, and without a panic if the reader is gone. Knows nothing
 //! of what it prints.
 
-use std::fmt::Write as _;
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use plumbing::human::aligned;
+pub(crate) use plumbing::human::printable;
 
 /// Prints text as it is. A reader that went away is not an error of ours.
 pub(crate) fn print(text: &str) {
     let mut output = std::io::stdout().lock();
     let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());
-}
-
-/// The text with escapes in place of the characters that control a terminal or the direction of writing.
-pub(crate) fn printable(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for letter in text.chars() {
-        let sets_direction =
-            matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if letter.is_control() || sets_direction {
-            shown.extend(letter.escape_default());
-        } else {
-            shown.push(letter);
-        }
-    }
-    shown
 }
 
 /// Prints one line.
@@ -126,16 +112,7 @@ impl Style {
 
 /// Rows in columns, below a faint head. All text is escaped.
 pub(crate) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>, style: Style) -> String {
-    let rows = rows.map(|row| row.map(|cell| printable(&cell)));
-    let rows: Vec<[String; N]> = std::iter::once(head.map(str::to_owned)).chain(rows).collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let mut text = String::new();
-    for (number, row) in rows.iter().enumerate() {
-        let padded =
-            |(column, cell): (usize, &String)| cell.clone() + &" ".repeat(width(column) - cell.chars().count());
-        let line = row.iter().enumerate().map(padded).collect::<Vec<_>>().join("  ");
-        let line = line.trim_end();
-        let _ = writeln!(text, "{}", if number == 0 { style.paint(Paint::Faint, line) } else { line.to_owned() });
-    }
-    text
+    let mut lines = aligned([head.map(str::to_owned)].into_iter().chain(rows));
+    lines[0] = style.paint(Paint::Faint, &lines[0]);
+    lines.join("\n") + "\n"
 }

@@ -2,6 +2,6 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`human`] | sizes for people |
+//! | [`human`] | sizes and tables for people, and escapes for terminals |
 
 pub mod human;

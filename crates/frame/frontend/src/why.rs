@@ -13,6 +13,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Json, Response};
 use axum::routing::get;
 use node::{Handle, ProtocolId, View};
+use plumbing::human::printable;
 use serde::{Deserialize, Serialize};
 use state::State;
 use tokio::sync::Semaphore;
@@ -161,7 +162,7 @@ impl Route {
                     let reason = "this member cannot know whether it exists or has ended: retry when there is a leader";
                     (StatusCode::SERVICE_UNAVAILABLE, reason.to_owned())
                 };
-                let error = format!("unknown {}: {reason}.", what.replace(char::is_control, "\u{fffd}"));
+                let error = format!("unknown {}: {reason}.", printable(&what));
                 (status, [vec![error], notes].concat().join(" "))
             }
         };

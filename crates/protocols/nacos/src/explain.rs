@@ -121,9 +121,9 @@ fn client(address: &str, application: &str) -> String {
     if application.is_empty() { address } else { format!("{address} ({})", printable(application)) }
 }
 
-/// The start of a client's text, without the characters that control a terminal.
+/// The start of a client's text, with escapes for the characters that control a terminal.
 fn printable(text: &str) -> String {
-    format!("{text:.200}").replace(char::is_control, "\u{fffd}")
+    plumbing::human::printable(&format!("{text:.200}"))
 }
 
 /// The first items, separated by commas.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 use frontend::{AdminClient, AdminError, CommandError, CommandResult, ProtocolCommand};
+use plumbing::human::printable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -233,7 +234,7 @@ impl Controller {
             let lines: Vec<String> =
                 [text::progress(&status)].into_iter().chain(status.notes.iter().cloned()).collect();
             for line in lines.iter().filter(|line| !told.contains(*line)) {
-                self.members.progress(&text::printable(line));
+                self.members.progress(&printable(line));
             }
             told = lines;
             sleep(POLL_INTERVAL).await;

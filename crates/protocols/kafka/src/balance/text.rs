@@ -1,6 +1,6 @@
 //! The status and the plan as text for a terminal. Knows no connection.
 
-use plumbing::human::size;
+use plumbing::human::{aligned, paragraphs, printable, size};
 
 use super::json::{BrokerChange, BrokerStatus, MoveStatus, Plan, PlannedMove, Reassignment, Status, Waiting};
 
@@ -132,28 +132,8 @@ fn moves<const COLUMNS: usize>(
 
 /// Aligned columns. A table without rows has no lines.
 fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: impl Iterator<Item = [String; COLUMNS]>) -> Vec<String> {
-    let rows = rows.map(|row| row.map(|cell| printable(&cell)));
-    let rows: Vec<[String; COLUMNS]> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
-    if rows.len() == 1 {
-        return Vec::new();
-    }
-    let widths: [usize; COLUMNS] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
-    let line = |row: &[String; COLUMNS]| {
-        let cells: Vec<String> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
-}
-
-fn paragraphs(all: &[Vec<String>]) -> String {
-    let paragraph = |lines: &Vec<String>| lines.iter().map(|line| printable(line) + "\n").collect::<String>();
-    all.iter().filter(|lines| !lines.is_empty()).map(paragraph).collect::<Vec<_>>().join("\n")
-}
-
-/// Brokers choose their racks, so a text may hold characters that control a terminal.
-pub(super) fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
+    let lines = aligned([head.map(str::to_owned)].into_iter().chain(rows));
+    if lines.len() == 1 { Vec::new() } else { lines }
 }
 
 fn or_dash(text: Option<String>) -> String {
@@ -181,7 +161,7 @@ mod tests {
             settings: [("heal".to_owned(), "off".to_owned())].into(),
             is_active_controller: true,
             planned_moves: 11,
-            brokers: vec![draining, broker(2, "\u{1b}b")],
+            brokers: vec![draining, broker(2, "\u{202e}b")],
             moves: vec![MoveStatus { partition, from: 1, to: 2, cause, lag_bytes: Some(900), is_stalled: true }],
             reassignment_count: 1,
             reassignments: vec![Reassignment {
@@ -195,9 +175,9 @@ mod tests {
 Under way: 1 move (1 stalled). Planned: 11 moves and 0 leader changes.
 Settings: heal=off
 
-BROKER  RACK  STATE             REPLICAS  PREFERRED LEADERS  SIZE     DISK
-1       a     active, draining  12        0                  1.5 GiB  7 %
-2       \u{fffd}b    active            12        0                  -        -
+BROKER  RACK       STATE             REPLICAS  PREFERRED LEADERS  SIZE     DISK
+1       a          active, draining  12        0                  1.5 GiB  7 %
+2       \\u{202e}b  active            12        0                  -        -
 
 PARTITION  FROM  TO  LAG             CAUSE
 orders-7   1     2   900 B, stalled  broker 1 is draining

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, bail};
+use plumbing::human::printable;
 
 use super::remote::Remote;
 use super::text;
@@ -157,7 +158,7 @@ pub(super) async fn follow(
             }
         };
         if let Some(line) = line.filter(|line| *line != last_line) {
-            eprintln!("{}", text::printable(&line));
+            eprintln!("{}", printable(&line));
             last_line = line;
         }
         if let Some(seconds) = patience.timeout.filter(|seconds| start.elapsed().as_secs() >= *seconds) {

@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, anyhow, ensure};
 use etcd::Access;
 use frontend::{BoxFuture, CommandError, CommandResult, ProtocolCommand};
+use plumbing::human::printable;
 use serde::Serialize;
 
 use self::change::{Change, Goal, Patience};
@@ -192,7 +193,7 @@ fn run(arguments: Arguments) -> BoxFuture<'static, CommandResult> {
     Box::pin(async move {
         let Arguments { task, json, access } = arguments;
         let command = Command { access: access.or_environment(), json };
-        command.run(task).await.map_err(|error| CommandError::Remote(text::printable(&format!("{error:#}"))))
+        command.run(task).await.map_err(|error| CommandError::Remote(printable(&format!("{error:#}"))))
     })
 }
 

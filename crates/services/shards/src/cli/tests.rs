@@ -179,7 +179,7 @@ fn the_status_shows_the_workers_and_the_most_urgent_shards_first() {
     let lines: Vec<&str> = shown.lines().collect();
     let expected = [
         "jobs is red: 5 shards, 3 workers. Missing: 1 primary, 3 replicas. Under way: 1 move.",
-        "The spec of jobs is refused: \u{fffd}[2J.",
+        "The spec of jobs is refused: \\u{1b}[2J.",
         "",
         "WORKER  ZONE  WEIGHT  REPLICAS  PRIMARIES  FREE DISK       STATE",
         "a1      a     1       3         2          150 B of 200 B  live",

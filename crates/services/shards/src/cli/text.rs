@@ -1,7 +1,7 @@
 //! Groups, their status and their plans as text for a terminal. Knows no connection.
 
 use frontend::view::browser::{GridMove, Urgency};
-use plumbing::human::size;
+use plumbing::human::{aligned, paragraphs, size};
 
 use super::GroupStatus;
 use crate::group::{Plan, ShardView};
@@ -23,7 +23,7 @@ pub(super) fn groups(groups: &[GroupStatus]) -> String {
         [group.clone(), status.health.to_string(), settled, workers, shards, missing, moves]
     };
     let head = ["GROUP", "HEALTH", "SETTLED", "WORKERS", "SHARDS", "MISSING REPLICAS", "MOVES"];
-    paragraphs([table(head, groups.iter().map(row)), groups.iter().flat_map(faults).collect()])
+    paragraphs(&[table(head, groups.iter().map(row)), groups.iter().flat_map(faults).collect()])
 }
 
 /// Sentences on a refused spec, a damaged shard, and workers in trouble.
@@ -68,7 +68,7 @@ pub(super) fn headline(group: &str, status: &Status) -> String {
 /// The answer to a command that writes a spec.
 pub(super) fn change(head: &GroupStatus, is_unchanged: bool, notes: &[String]) -> String {
     let verdict = format!("The spec of {} is {}.", head.group, if is_unchanged { "unchanged" } else { "accepted" });
-    paragraphs([[&[verdict], notes, &[headline(&head.group, &head.status)]].concat()])
+    paragraphs(&[[&[verdict], notes, &[headline(&head.group, &head.status)]].concat()])
 }
 
 pub(super) fn status(head: &GroupStatus, survey: &Survey<'_>) -> String {
@@ -82,7 +82,7 @@ pub(super) fn status(head: &GroupStatus, survey: &Survey<'_>) -> String {
         let state = survey.worker_state(worker);
         [worker.name.clone(), value.zone.clone(), weight, replicas, primaries, known_size(load.bytes), disk, state]
     });
-    paragraphs([
+    paragraphs(&[
         [headline(&head.group, &head.status)].into_iter().chain(faults(head)).collect(),
         table(["WORKER", "ZONE", "WEIGHT", "REPLICAS", "PRIMARIES", "SIZE", "FREE DISK", "STATE"], workers),
         unsettled(survey),
@@ -139,7 +139,7 @@ pub(super) fn plan(plan: &Plan) -> String {
         let bytes = one.bytes.map(size).unwrap_or_default();
         [one.shard.clone(), from, one.to.clone(), bytes, one.cause.clone()]
     });
-    paragraphs([
+    paragraphs(&[
         head,
         table(["WORKER", "REPLICAS", "PRIMARIES", "SIZE"], workers),
         first_rows(["SHARD", "FROM", "TO", "SIZE", "CAUSE"], moves),
@@ -148,11 +148,6 @@ pub(super) fn plan(plan: &Plan) -> String {
 
 pub(super) fn counted(count: u64, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
-}
-
-/// Workers choose their zones, so a text may hold characters that control a terminal.
-pub(super) fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
 }
 
 fn first_rows<const COLUMNS: usize>(
@@ -168,21 +163,15 @@ fn first_rows<const COLUMNS: usize>(
 /// Aligned columns. An empty cell has a dash. A column of empty cells is left out, and so is a table without rows.
 fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: impl Iterator<Item = [String; COLUMNS]>) -> Vec<String> {
     let rows: Vec<[String; COLUMNS]> = rows.collect();
-    let widest = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().filter(|width| *width > 0);
-    let columns: Vec<(usize, usize)> =
-        (0..COLUMNS).filter_map(|column| Some((column, widest(column)?.max(head[column].len())))).collect();
-    let line = |row: &[String; COLUMNS]| {
-        let cell = |&(column, width): &(usize, usize)| {
-            format!("{:width$}", if row[column].is_empty() { "-" } else { &row[column] })
-        };
-        columns.iter().map(cell).collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    };
-    if rows.is_empty() { Vec::new() } else { [&head.map(str::to_owned)].into_iter().chain(&rows).map(line).collect() }
-}
+    if rows.is_empty() {
+        return Vec::new();
+    }
 
-fn paragraphs<const COUNT: usize>(all: [Vec<String>; COUNT]) -> String {
-    let paragraph = |lines: Vec<String>| lines.iter().map(|line| printable(line) + "\n").collect::<String>();
-    all.into_iter().filter(|lines| !lines.is_empty()).map(paragraph).collect::<Vec<_>>().join("\n")
+    let is_used: [bool; COLUMNS] = std::array::from_fn(|column| rows.iter().any(|row| !row[column].is_empty()));
+    aligned([head.map(str::to_owned)].into_iter().chain(rows).map(|row| {
+        let cells = row.into_iter().zip(is_used).filter(|(_, is_used)| *is_used);
+        cells.map(|(cell, _)| if cell.is_empty() { "-".to_owned() } else { cell })
+    }))
 }
 
 /// A sum of sizes. It is 0 if none is known.
