@@ -46,7 +46,7 @@ const SMALL: [(&str, &[&str], usize); 12] = [
     ("core/member", &["core/raft", "core/state"], FEW),
     ("frame/http2", &[], FEW),
     ("frame/placement", &[], 0),
-    ("frame/settings", &[], FEW),
+    ("frame/settings", &["base/plumbing"], FEW),
     ("base/external-sort", &[], FEW),
     ("base/os", &[], FEW),
     ("base/plumbing", &[], 0),

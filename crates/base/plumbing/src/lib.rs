@@ -2,6 +2,8 @@
 //!
 //! | module | what it holds |
 //! |---|---|
+//! | [`duration`] | durations as people and programs in Go write them |
 //! | [`human`] | sizes and tables for people, and escapes for terminals |
 
+pub mod duration;
 pub mod human;

@@ -132,7 +132,7 @@ const RULES: &str = "\
 ## Rules of the file
 
 - An unknown key is an error.
-- Times need a unit (`ms`, `s`, `m`, `h`), and sizes may have one (`B`, `KiB`, `MiB`, `GiB`). Put a value with a unit in quotes.
+- Times need a unit (`ms`, `s`, `m`, `h`, `d`), and sizes may have one (`B`, `KiB`, `MiB`, `GiB`). Put a value with a unit in quotes.
 - A member serves only the protocols for which its entry under `[[members]]` has an address.
 
 The list under `[[members]]` bootstraps the cluster. From then on the cluster stores its members itself, so add and remove them with

@@ -87,7 +87,7 @@ fn values_of_the_wrong_kind_are_refused() {
     check(
         &file("", "[timing]\nheartbeat = 50"),
         &[
-            r#"folder/m1.toml:15: timing.heartbeat = "50" is invalid: use a whole number with a unit (ms, s, m, h), as in "50ms""#,
+            r#"folder/m1.toml:15: timing.heartbeat = "50" is invalid: use a whole number with a unit (ms, s, m, h, d), as in "50ms""#,
         ],
     );
     check(

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use plumbing::duration::whole_milliseconds;
+
 /// Addresses by the names of their ports. One with several addresses has commas between them.
 pub type Addresses = BTreeMap<&'static str, String>;
 
@@ -269,26 +271,9 @@ fn read_addresses(text: &str) -> Result<Vec<String>, String> {
 const TIME_UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 const BYTE_UNITS: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
-/// Splits "50ms" into its digits and its unit.
-fn split_unit(text: &str) -> (&str, &str) {
-    let text = text.trim();
-    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    (&text[..end], text[end..].trim_start())
-}
-
-fn scaled(text: &str, units: &[(&str, u64)], example: &str) -> Result<u64, String> {
-    let (digits, unit) = split_unit(text);
-    let malformed = || {
-        let known: Vec<&str> = units.iter().rev().map(|(name, _)| *name).collect();
-        format!("is invalid: use a whole number with a unit ({}), as in {example:?}", known.join(", "))
-    };
-    let number: u64 = digits.parse().map_err(|_| malformed())?;
-    let (_, scale) = units.iter().find(|(name, _)| *name == unit).ok_or_else(malformed)?;
-    number.checked_mul(*scale).ok_or_else(|| "is too large".to_owned())
-}
-
 fn read_time(text: &str) -> Result<Duration, String> {
-    scaled(text, &TIME_UNITS, "50ms").map(Duration::from_millis)
+    let invalid = r#"is invalid: use a whole number with a unit (ms, s, m, h, d), as in "50ms""#;
+    Ok(Duration::from_millis(whole_milliseconds(text).ok_or(invalid)?))
 }
 
 /// Reads a plain number, or a size with its unit.
@@ -296,10 +281,16 @@ fn read_time(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// What is wrong and what to write, without the text itself.
 pub fn read_bytes(text: &str) -> Result<u64, String> {
-    match text.trim().parse() {
-        Ok(plain) => Ok(plain),
-        Err(_) => scaled(text, &BYTE_UNITS, "4MiB"),
+    let text = text.trim();
+    if let Ok(plain) = text.parse() {
+        return Ok(plain);
     }
+
+    let invalid = r#"is invalid: use a whole number with a unit (B, KiB, MiB, GiB), as in "4MiB""#;
+    let (digits, unit) = text.split_at(text.find(|sign: char| !sign.is_ascii_digit()).unwrap_or(text.len()));
+    let number: u64 = digits.parse().map_err(|_| invalid)?;
+    let (_, scale) = BYTE_UNITS.iter().find(|(name, _)| *name == unit.trim_start()).ok_or(invalid)?;
+    number.checked_mul(*scale).ok_or_else(|| "is too large".to_owned())
 }
 
 fn read_count(text: &str) -> Result<u64, String> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use placement::{Allocation, Rebalance, Rules};
+use plumbing::duration::whole_milliseconds;
 
 use crate::json::{self, Field};
 use crate::keys::{self, NAME_RULE};
@@ -42,8 +43,6 @@ const REBALANCES: [(&str, Rebalance); 4] = [
     ("replicas", Rebalance::Replicas),
     ("none", Rebalance::None),
 ];
-
-const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
 /// The value of `spec` and of `accepted`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -289,23 +288,9 @@ fn timeout(field: &Field<'_>) -> Result<u64, String> {
     Some(milliseconds(field)?).filter(|&time| time >= 1_000).ok_or_else(|| field.refuse(r#"at least "1s""#))
 }
 
-/// Reads a time such as `90s`, or `1m30s` as Go prints it.
+/// Reads a time such as `90s`, or `1m30s` as Go prints it. A leader of an earlier release could not read a stored fraction.
 fn milliseconds(field: &Field<'_>) -> Result<u64, String> {
-    let read = |text: &str| {
-        let mut rest = text.trim();
-        let mut sum = None;
-        if rest == "0" {
-            return Some(0);
-        }
-        while !rest.is_empty() {
-            let (digits, tail) = rest.split_at(rest.find(|letter: char| !letter.is_ascii_digit())?);
-            let (unit, tail) = tail.split_at(tail.find(|letter: char| letter.is_ascii_digit()).unwrap_or(tail.len()));
-            let (_, scale) = TIME_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()))?;
-            sum = Some(digits.parse::<u64>().ok()?.checked_mul(*scale)?.checked_add(sum.unwrap_or(0))?);
-            rest = tail;
-        }
-        sum
-    };
+    let read = |text: &str| whole_milliseconds(&text.to_ascii_lowercase());
     let expected = r#"a whole number with a unit (ms, s, m, h, d), as in "30s""#;
     field.value.as_str().and_then(read).ok_or_else(|| field.refuse(expected))
 }
@@ -365,6 +350,7 @@ mod tests {
             (r#""delay":"60""#, "delay"),
             (r#""delay":"""#, "delay"),
             (r#""delay":"-1s""#, "delay"),
+            (r#""delay":"1.5s""#, "delay"),
             (r#""delay":"99999999999999999d""#, "delay"),
             (r#""pin":{"orders-12":["a"]}"#, "pin"),
             (r#""pin":{"orders-1":["a","b"]}"#, "pin.orders-1"),

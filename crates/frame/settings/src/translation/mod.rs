@@ -28,7 +28,7 @@ pub use document::{Document, LOOPBACK_HOST, ListedMember};
 pub use members::{EVERY_INTERFACE, dual_stack, machine, on_hosts};
 pub use request_limits::{REQUEST_BYTES_MAX, raise_request_limits};
 pub use setting::{SourceSetting, SourceSettings};
-pub use values::{Address, host_of, is_any, is_loopback, milliseconds, note, whole, yes_or_no};
+pub use values::{Address, host_of, is_any, is_loopback, note, whole, yes_or_no};
 
 /// The whole configuration: every key of the program and of all protocols. The program provides it.
 pub trait Schema: Sync {

@@ -1,4 +1,4 @@
-//! Values as Go's flag package and Java's properties read them: yes and no, whole numbers, spans of time, addresses, notes.
+//! Values as Go's flag package and Java's properties read them: yes and no, whole numbers, addresses, notes.
 //! Knows no key.
 
 /// Yes or no as Go reads it, in any letter case; and `yes` and `on` as YAML has them.
@@ -35,45 +35,6 @@ pub fn whole(text: &str) -> Option<i128> {
     }
     let number = i128::from_str_radix(&digits.replace('_', ""), radix).ok()?;
     Some(if is_negative { -number } else { number })
-}
-
-const NANOSECONDS: [(&str, u64); 8] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-];
-
-/// A span as Go spells it (`1h30m`, `1.5h`, `0`), in milliseconds, rounded up.
-#[must_use]
-pub fn milliseconds(text: &str) -> Option<u64> {
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if rest == "0" {
-        return Some(0);
-    }
-    let mut total: u128 = 0;
-    while !rest.is_empty() {
-        let (number, behind) = rest.split_at(rest.find(|sign: char| !sign.is_ascii_digit() && sign != '.')?);
-        let (unit, behind) =
-            behind.split_at(behind.find(|sign: char| sign.is_ascii_digit() || sign == '.').unwrap_or(behind.len()));
-        let (_, scale) = NANOSECONDS.iter().find(|(known, _)| *known == unit.trim())?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        if whole.is_empty() && fraction.is_empty() {
-            return None;
-        }
-        let digits = |digits: &str| if digits.is_empty() { Some(0) } else { digits.parse::<u64>().ok() };
-        // Beyond nanoseconds nothing counts.
-        let fraction = &fraction[..fraction.len().min(15)];
-        let parts =
-            u128::from(digits(fraction)?) * u128::from(*scale) / 10_u128.pow(u32::try_from(fraction.len()).ok()?);
-        total = total.checked_add(u128::from(digits(whole)?).checked_mul(u128::from(*scale))?)?.checked_add(parts)?;
-        rest = behind;
-    }
-    if text.is_empty() { None } else { u64::try_from(total.div_ceil(1_000_000)).ok() }
 }
 
 /// A host, as it stands in an address, and a port.
@@ -169,25 +130,6 @@ mod tests {
         }
         for text in ["", "1.5", "--1", "0x", "ten", "1 0", "_1"] {
             assert_eq!(whole(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn spans_are_read_as_go_reads_them() {
-        let read = [
-            ("1.5h", 5_400_000),
-            ("1h30m", 5_400_000),
-            ("100ms", 100),
-            ("1us", 1),
-            ("0", 0),
-            (".5s", 500),
-            ("2m0.5s", 120_500),
-        ];
-        for (text, span) in read {
-            assert_eq!(milliseconds(text), Some(span), "{text}");
-        }
-        for text in ["", "5", "-1s", "1d", ".s", "1h30", "99999999999999h"] {
-            assert_eq!(milliseconds(text), None, "{text}");
         }
     }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use plumbing::duration::go_milliseconds;
 use prost::Message;
 use ring::hmac;
 
@@ -74,7 +75,9 @@ impl TokenKind {
             "jwt" => {
                 let method = values.get("sign-method").ok_or_else(|| refuse("sign-method is missing".to_owned()))?;
                 let ttl = match values.get("ttl") {
-                    Some(text) => duration(text)
+                    Some(text) => go_milliseconds(text)
+                        .filter(|milliseconds| *milliseconds > 0)
+                        .map(Duration::from_millis)
                         .ok_or_else(|| refuse(format!("invalid ttl {text:?}: use a duration like 90s, 5m or 1h30m")))?,
                     None => SIGNED_TTL,
                 };
@@ -89,29 +92,6 @@ impl TokenKind {
             _ => Err(refuse("unknown type, use simple or jwt".to_owned())),
         }
     }
-}
-
-/// A span as Go spells it: numbers with the units h, m, s and ms.
-fn duration(text: &str) -> Option<Duration> {
-    let mut total = Duration::ZERO;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|letter: char| !letter.is_ascii_digit())?;
-        let (number, behind) = rest.split_at(digits);
-        let unit = behind.find(|letter: char| letter.is_ascii_digit()).unwrap_or(behind.len());
-        let (unit, behind) = behind.split_at(unit);
-        let milliseconds = match unit {
-            "h" => 3_600_000,
-            "m" => 60_000,
-            "s" => 1000,
-            "ms" => 1,
-            _ => return None,
-        };
-        let number: u64 = number.parse().ok()?;
-        total = total.checked_add(Duration::from_millis(number.checked_mul(milliseconds)?))?;
-        rest = behind;
-    }
-    (!total.is_zero()).then_some(total)
 }
 
 /// Makes tokens and reads them.
@@ -253,12 +233,14 @@ mod tests {
             ttl: Duration::from_secs(5400),
         };
         assert_eq!(signed, expected);
+        assert_eq!(TokenKind::parse("jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1.5h"), Ok(expected));
         for (setting, problem) in [
             ("magic", "use simple or jwt"),
             ("jwt", "sign-method is missing"),
             ("jwt,sign-method", "not name=value"),
             ("jwt,ttl=1s,ttl=2s", "duplicate ttl"),
             ("jwt,sign-method=RS256,ttl=5", "use a duration like"),
+            ("jwt,sign-method=RS256,ttl=0s", "use a duration like"),
         ] {
             let error = TokenKind::parse(setting).unwrap_err().to_string();
             assert!(error.contains(problem), "{error}");

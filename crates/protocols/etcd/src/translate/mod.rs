@@ -14,9 +14,9 @@ mod yaml;
 
 use flags::FLAGS;
 use flags::Translation::{Choice, Count, Elsewhere, Milliseconds, Needless, No, Restriction, Seconds, Span, Tokens};
+use plumbing::duration::go_milliseconds;
 use settings::translation::{
-    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, milliseconds, raise_request_limits, whole,
-    yes_or_no,
+    Document, REQUEST_BYTES_MAX, Schema, SourceSetting, SourceSettings, raise_request_limits, whole, yes_or_no,
 };
 
 use crate::TokenKind;
@@ -126,7 +126,7 @@ fn number(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u64> {
 fn span(setting: &SourceSetting, document: &mut Document<'_>) -> Option<u64> {
     let is_in_file = !setting.place.is_empty() && !setting.name.to_uppercase().starts_with("ETCD_");
     let nanoseconds = || if is_in_file { setting.value.parse::<u64>().ok() } else { None };
-    let span = milliseconds(&setting.value).or_else(|| nanoseconds().map(|number| number.div_ceil(1_000_000)));
+    let span = go_milliseconds(&setting.value).or_else(|| nanoseconds().map(|number| number.div_ceil(1_000_000)));
     if span.is_none() {
         document.refuse(setting, "must be a duration with a unit, such as 1h30m or 500ms");
     }

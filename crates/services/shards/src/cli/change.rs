@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, bail};
+use plumbing::duration::go_milliseconds;
 use plumbing::human::printable;
 
 use super::remote::Remote;
@@ -32,7 +33,7 @@ pub(super) struct Patience {
 
 /// A time such as `2m`, or a number of seconds.
 fn whole_seconds(text: &str) -> Result<u64, &'static str> {
-    let of_time = || settings::translation::milliseconds(text).map(|milliseconds| milliseconds.div_ceil(1000));
+    let of_time = || go_milliseconds(text).map(|milliseconds| milliseconds.div_ceil(1000));
     text.parse().ok().or_else(of_time).ok_or("use a time such as 90s or 2m")
 }
 

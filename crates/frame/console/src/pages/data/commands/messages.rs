@@ -2,6 +2,7 @@
 
 use frontend::view::browser::restore::{Moment, Saved};
 use frontend::view::{Binary, Fields};
+use plumbing::duration::go_milliseconds;
 use serde::{Deserialize, Serialize};
 
 /// The route on the admin address. It takes a [`Request`] by POST.
@@ -119,8 +120,7 @@ pub fn parse_moment(text: &str, now_unix_milliseconds: u64) -> Option<Moment> {
     let text = text.trim();
     let lower = text.to_ascii_lowercase();
     let revision = lower.strip_prefix("0x").map_or_else(|| text.parse(), |digits| u64::from_str_radix(digits, 16));
-    let span =
-        || settings::translation::milliseconds(lower.strip_suffix("ago").unwrap_or(&lower).trim_matches([' ', '-']));
+    let span = || go_milliseconds(lower.strip_suffix("ago").unwrap_or(&lower).trim_matches([' ', '-']));
     let time = || admin::time_format::parse(text).or_else(|| now_unix_milliseconds.checked_sub(span()?));
     revision.ok().map(Moment::Revision).or_else(|| time().map(Moment::UnixMilliseconds))
 }
