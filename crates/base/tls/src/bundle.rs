@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use data_encoding::HEXUPPER;
 use ring::digest::{SHA256, digest};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
@@ -65,5 +66,5 @@ impl Bundle {
 /// SHA-256 in hexadecimal digits.
 #[must_use]
 pub fn fingerprint(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02X}")).collect()
+    HEXUPPER.encode(digest(&SHA256, bytes).as_ref())
 }

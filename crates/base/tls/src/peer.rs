@@ -1,6 +1,8 @@
 //! Subject of a certificate, in the text form of RFC 2253. It reads just as much of a certificate as that needs; whether the
 //! certificate can be trusted was found out before, by the handshake.
 
+use data_encoding::HEXLOWER;
+
 use crate::der::{Element, SEQUENCE, element, expect, subject_onwards};
 
 /// What a client's certificate says of the client.
@@ -67,10 +69,7 @@ fn shown(identifier: &str, text: Option<&str>, value: &[u8]) -> String {
     let keyword = KEYWORDS.iter().find(|(number, _)| *number == identifier).map(|(_, keyword)| *keyword);
     match (keyword, text) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(text)),
-        (keyword, _) => {
-            let hex: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("{}=#{hex}", keyword.unwrap_or(identifier))
-        }
+        (keyword, _) => format!("{}=#{}", keyword.unwrap_or(identifier), HEXLOWER.encode(value)),
     }
 }
 

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use axum::extract::{Path, Query, State};
 use axum::response::Json;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use frontend::ProtocolView;
 use frontend::view::browser::ItemClients;
 use serde::{Deserialize, Serialize};
 
 use crate::protocols::Unavailable;
-use crate::view::{Refusal, from_hexadecimal, to_hexadecimal};
+use crate::view::Refusal;
 use crate::{Admin, Shared};
 
 /// The answer of `/view/NAME/item-clients`.
@@ -25,7 +26,7 @@ impl ItemClientsReport {
     /// The path and the query of the report.
     #[must_use]
     pub fn path(protocol: &str, collection: &str, name: &[u8]) -> String {
-        format!("/view/{protocol}/item-clients?collection={collection}&name={}", to_hexadecimal(name))
+        format!("/view/{protocol}/item-clients?collection={collection}&name={}", HEXLOWER.encode(name))
     }
 
     /// The report of this member. Checks no role.
@@ -58,6 +59,6 @@ pub(crate) async fn show(
     Query(query): Query<ItemQuery>,
 ) -> Result<Json<ItemClientsReport>, Refusal> {
     let invalid = || Refusal::Invalid("invalid name: write its bytes in hexadecimal".to_owned());
-    let name = from_hexadecimal(&query.name).ok_or_else(invalid)?;
+    let name = HEXLOWER_PERMISSIVE.decode(query.name.as_bytes()).map_err(|_| invalid())?;
     Ok(Json(ItemClientsReport::of(&shared.admin, &protocol, query.collection, name).await?))
 }

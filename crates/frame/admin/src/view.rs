@@ -1,6 +1,5 @@
 //! `/view` and `/metrics/NAME`: the typed views of the protocols, as JSON and as metrics. They need no quorum. Knows no protocol.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use axum::Extension;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json, Response};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use frontend::failure_detector::leader_cannot_reach;
 use frontend::live::{Stage, import_status};
 use frontend::view::{Item, Page, Problem, ResourceKind, Summary};
@@ -284,36 +284,17 @@ async fn list<T: Item + Send + 'static>(
         return Err(Refusal::Invalid(format!("invalid limit {limit}: use 1 to {ITEMS_MAX}")));
     }
     let invalid = || Refusal::Invalid("invalid start: use `next` of the page before".to_owned());
-    let mut page = Page::new(from_hexadecimal(&query.start).ok_or_else(invalid)?, limit);
+    let mut page = Page::new(HEXLOWER_PERMISSIVE.decode(query.start.as_bytes()).map_err(|_| invalid())?, limit);
     let answer = move |view: &dyn ProtocolView| {
         fill(view, &mut page);
-        Json(PageReport { items: page.items(), next: page.next().map(to_hexadecimal) }).into_response()
+        Json(PageReport { items: page.items(), next: page.next().map(|next| HEXLOWER.encode(next)) }).into_response()
     };
     Ok(server.call(answer).await?)
-}
-
-pub(crate) fn to_hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
-pub(crate) fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: Option<&u8>| char::from(*byte?).to_digit(16);
-    text.as_bytes().chunks(2).map(|pair| u8::try_from(digit(pair.first())? * 16 + digit(pair.get(1))?).ok()).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_cursor_is_any_bytes_in_hexadecimal() {
-        assert_eq!(to_hexadecimal(b"\0a\xff"), "0061ff");
-        assert_eq!(from_hexadecimal("0061fF").unwrap(), b"\0a\xff");
-        assert_eq!(["6", "+1", "zz", "ü"].map(from_hexadecimal), [None, None, None, None]);
-    }
 
     #[test]
     fn a_report_survives_json_and_a_monitor_gets_no_subjects() {

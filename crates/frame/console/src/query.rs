@@ -7,6 +7,7 @@ mod tests;
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use maud::{Escaper, Render};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
@@ -59,7 +60,7 @@ fn parse_pair(pair: &[u8]) -> Option<(String, Vec<u8>)> {
 
 fn named(name: String, value: Vec<u8>) -> Option<(String, Vec<u8>)> {
     match name.strip_suffix(HEXADECIMAL) {
-        Some(name) => Some((name.to_owned(), from_hexadecimal(&value)?)),
+        Some(name) => Some((name.to_owned(), HEXLOWER_PERMISSIVE.decode(&value).ok()?)),
         None => Some((name, value)),
     }
 }
@@ -69,24 +70,13 @@ fn decode(encoded: &[u8]) -> Vec<u8> {
     percent_decode(&spaced).collect()
 }
 
-fn from_hexadecimal(digits: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    digits.chunks(2).map(|pair| u8::try_from(digit(pair.first()?)? * 16 + digit(pair.get(1)?)?).ok()).collect()
-}
-
 /// The name and the value of a hidden field from which [`Query::parse`] reads exactly these bytes.
 ///
 /// A browser changes line ends, NUL and invalid UTF-8 in a field. So such a value travels as hexadecimal digits.
 pub(crate) fn as_field(name: &str, value: &[u8]) -> (String, String) {
     match str::from_utf8(value) {
         Ok(text) if !text.contains(char::is_control) => (name.to_owned(), text.to_owned()),
-        _ => {
-            let mut digits = String::with_capacity(2 * value.len());
-            for byte in value {
-                let _ = write!(digits, "{byte:02x}");
-            }
-            (format!("{name}{HEXADECIMAL}"), digits)
-        }
+        _ => (format!("{name}{HEXADECIMAL}"), HEXLOWER.encode(value)),
     }
 }
 

@@ -3,6 +3,7 @@
 //! While a CA is replaced, `authorities` has both `NAME-ca.pem` and `NAME-ca.new.pem`. Then everybody trusts both, and the new one signs.
 
 use anyhow::{Context as _, bail, ensure};
+use data_encoding::HEXLOWER;
 use frontend::FrontEnd;
 use frontend::access::Setup;
 
@@ -17,7 +18,7 @@ pub(super) const MEMBERS: &str = "members";
 /// 192 random bits. Its characters need no quotes in a URL, a shell or a file of properties.
 pub(crate) fn password() -> anyhow::Result<String> {
     let secret = frontend::credentials::secret().context("the system has no random numbers")?;
-    Ok(secret[..24].iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(HEXLOWER.encode(&secret[..24]))
 }
 
 /// Refuses a user's name that would need quotes in a file of users, or in a path.

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use http_body_util::BodyExt as _;
 use md5::{Digest as _, Md5};
 use object_store::ClientOptions;
@@ -63,16 +64,12 @@ impl WithChecksum {
         headers.insert("content-md5", HeaderValue::from_str(&STANDARD.encode(checksum.finalize())).ok()?);
         // The token may belong to earlier keys.
         headers.remove("x-amz-security-token");
-        let digest = from_hexadecimal(headers.get("x-amz-content-sha256")?.to_str().ok()?)?;
+        let digest = HEXLOWER.decode(headers.get("x-amz-content-sha256")?.as_bytes()).ok()?;
         AwsAuthorizer::new(&credential, "s3", &self.region)
             .try_authorize(&mut request, Some(digest.as_slice()))
             .ok()?;
         Some(request)
     }
-}
-
-fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
 }
 
 impl HttpConnector for WithChecksum {

@@ -6,6 +6,7 @@ mod globals;
 mod tests;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use lua::{Failure, Heap, Refusal};
 use resp::Value;
 use ring::digest;
@@ -76,9 +77,7 @@ pub(crate) fn check(source: &[u8], limits: Limits) -> Result<(), Value> {
 
 /// The SHA-1 of a script, as 40 lower-case hex digits.
 pub(crate) fn sha1_hex(source: &[u8]) -> String {
-    let hash = digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, source);
-    let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    HEXLOWER.encode(digest::digest(&digest::SHA1_FOR_LEGACY_USE_ONLY, source).as_ref())
 }
 
 fn with_heap<T>(source: &[u8], limits: Limits, work: impl FnOnce(&mut Heap) -> Result<T, Refusal>) -> Result<T, Value> {

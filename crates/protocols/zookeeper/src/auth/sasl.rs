@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER;
 use frontend::credentials::{Passwords, is_equal};
 use md5::{Digest as _, Md5};
 
@@ -78,9 +79,9 @@ impl Exchange {
             if !part("authzid").is_empty() {
                 first.extend_from_slice(format!(":{}", part("authzid")).as_bytes());
             }
-            let first = hex(md5(&first));
-            let second = hex(md5(format!("{method}:{}", part("digest-uri")).as_bytes()));
-            hex(md5(format!("{first}:{}:00000001:{}:auth:{second}", self.nonce, part("cnonce")).as_bytes()))
+            let first = md5_hex(&first);
+            let second = md5_hex(format!("{method}:{}", part("digest-uri")).as_bytes());
+            md5_hex(format!("{first}:{}:00000001:{}:auth:{second}", self.nonce, part("cnonce")).as_bytes())
         };
         let fits =
             |password: &&String| is_equal(part("response").as_bytes(), expected(password, "AUTHENTICATE").as_bytes());
@@ -97,8 +98,8 @@ fn md5(message: &[u8]) -> [u8; 16] {
     Md5::digest(message).into()
 }
 
-fn hex(digest: [u8; 16]) -> String {
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+fn md5_hex(message: &[u8]) -> String {
+    HEXLOWER.encode(&md5(message))
 }
 
 /// The names and values of an answer: `name=value,name="value, with \" anything"`.
@@ -147,9 +148,9 @@ mod tests {
     /// What a client answers who knows this password.
     fn answer(nonce: &str, user: &str, password: &str) -> String {
         let secret = md5(format!("{user}:{REALM}:{password}").as_bytes());
-        let first = hex(md5(&[&secret[..], format!(":{nonce}:cn").as_bytes()].concat()));
-        let second = hex(md5(format!("AUTHENTICATE:zookeeper/{REALM}").as_bytes()));
-        let response = hex(md5(format!("{first}:{nonce}:00000001:cn:auth:{second}").as_bytes()));
+        let first = md5_hex(&[&secret[..], format!(":{nonce}:cn").as_bytes()].concat());
+        let second = md5_hex(format!("AUTHENTICATE:zookeeper/{REALM}").as_bytes());
+        let response = md5_hex(format!("{first}:{nonce}:00000001:cn:auth:{second}").as_bytes());
         format!(
             "charset=utf-8,username=\"{user}\",realm=\"{REALM}\",nonce=\"{nonce}\",nc=00000001,cnonce=\"cn\",\
              digest-uri=\"zookeeper/{REALM}\",maxbuf=65536,response={response},qop=auth"

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use data_encoding::HEXLOWER;
 use frontend::{Connection, ConnectionLimiter};
 use node::{Handle, Histogram, LogThrottle, Meter, SharedHistogram, StreamId};
 use state::LeaseId;
@@ -318,7 +319,7 @@ impl Shared {
 
     /// What nobody can foretell, as text.
     pub(super) fn random_nonce(&self) -> String {
-        self.random_password().iter().map(|byte| format!("{byte:02x}")).collect()
+        HEXLOWER.encode(&self.random_password())
     }
 
     /// How long ago the front end started.
