@@ -14,6 +14,7 @@ use anyhow::{Context as _, anyhow, bail};
 use frontend::why::{FORMS_HEADING, MAX_SUBJECT_BYTES, WhyResponse, subject_forms};
 use frontend::{Component, Explanation, ProtocolEvent};
 use hyper::StatusCode;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -170,7 +171,7 @@ impl Subject {
     }
 
     fn path(&self) -> String {
-        format!("/{}/why?of={}", self.component.name, percent_encoded(&self.name))
+        format!("/{}/why?of={}", self.component.name, utf8_percent_encode(&self.name, NON_ALPHANUMERIC))
     }
 }
 
@@ -199,14 +200,6 @@ pub(super) fn page(explanation: &Explanation, last: usize, style: Style) -> Stri
     text
 }
 
-fn percent_encoded(text: &str) -> String {
-    text.bytes().fold(String::new(), |mut encoded, byte| {
-        let is_plain = byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        let _ = if is_plain { write!(encoded, "{}", char::from(byte)) } else { write!(encoded, "%{byte:02X}") };
-        encoded
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -231,12 +224,6 @@ mod tests {
         assert!(matches!(unknown, Reply::Unknown(error) if error == "unknown Kafka broker 1"));
         let failed = ask(vec![older]).await;
         assert!(matches!(failed, Reply::Failed(errors) if errors[0].ends_with("unknown Kafka partition broker/1")));
-    }
-
-    #[test]
-    fn any_text_can_be_asked_for() {
-        assert_eq!(percent_encoded("orders.eu-0"), "orders.eu-0");
-        assert_eq!(percent_encoded("a b&c=ü"), "a%20b%26c%3D%C3%BC");
     }
 
     #[test]

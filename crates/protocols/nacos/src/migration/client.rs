@@ -13,6 +13,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::{HeaderMap, Method, Request, StatusCode, Uri, header};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use tls::Connector;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -20,6 +21,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::answers::Login;
 use crate::tables::bridge::OldServers;
 
+/// The bytes that a query or a form escapes.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 /// A page of a search holds the contents of its configurations.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// The part of a refusal that an error repeats.
@@ -405,14 +408,8 @@ pub(super) fn encode(pairs: &[(&str, &str)]) -> String {
         // Full escaping triples JSON and Chinese text. Only a body has such a value, and there the separators suffice.
         if value.len() > FORM_BYTES / 4 {
             encoded.push_str(&value.replace('%', "%25").replace('&', "%26").replace('+', "%2B"));
-            continue;
-        }
-        for byte in value.bytes() {
-            if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-                encoded.push(char::from(byte));
-            } else {
-                let _ = write!(encoded, "%{byte:02X}");
-            }
+        } else {
+            encoded.extend(utf8_percent_encode(value, ESCAPED));
         }
     }
     encoded
