@@ -2,8 +2,10 @@
 //!
 //! | module | what it holds |
 //! |---|---|
+//! | [`address`] | `host:port` |
 //! | [`duration`] | durations as people and programs in Go write them |
 //! | [`human`] | sizes and tables for people, and escapes for terminals |
 
+pub mod address;
 pub mod duration;
 pub mod human;

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use plumbing::address::{bare, host_part};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -86,8 +87,7 @@ impl MutualTls {
 
 /// The host of `host:port`.
 fn name_of(address: &str) -> io::Result<ServerName<'static>> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
+    ServerName::try_from(bare(host_part(address)).to_owned()).map_err(io::Error::other)
 }
 
 /// A connection, encrypted or not.

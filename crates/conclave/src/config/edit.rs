@@ -8,6 +8,7 @@ use std::ops::Range;
 use anyhow::Context as _;
 use frontend::FrontEnd;
 use frontend::access::Setup;
+use plumbing::address::host_part;
 use settings::translation::Address;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -23,7 +24,7 @@ type Edits = Vec<(Range<usize>, String)>;
 impl Member {
     /// The host of its peer address. An IPv6 address has brackets.
     pub(crate) fn host(&self) -> &str {
-        self.addresses[PEER].rsplit_once(':').map_or("", |(host, _)| host)
+        host_part(&self.addresses[PEER])
     }
 
     /// The distance of its peer and admin ports from the usual ones, or 0 if they follow no `--port-offset`.

@@ -7,6 +7,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use plumbing::address::port_part;
 use settings::Addresses;
 
 use super::MEMBERS;
@@ -220,7 +221,7 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
             let mut chosen = Vec::new();
             for (member, number) in all.iter_mut().zip(0..) {
                 let before =
-                    remembered.get(usize::from(number)).and_then(|addresses| port_of(addresses.get(port.name)?));
+                    remembered.get(usize::from(number)).and_then(|addresses| port_part(addresses.get(port.name)?));
                 let free = self.first_free(before.unwrap_or(port.standard() + number), &offsets, &mut taken)?;
                 chosen.push(free.to_string());
                 member.insert(port.name, format!("{HOST}:{free}"));
@@ -258,8 +259,4 @@ impl<F: FnMut(u16) -> bool> Ports<F> {
         }
         bail!("no free port on {HOST} from {preferred} up")
     }
-}
-
-fn port_of(address: &str) -> Option<u16> {
-    address.rsplit_once(':')?.1.parse().ok()
 }

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use admin::{MemberLine, Order};
+use plumbing::address::host_part;
 use settings::KeyDescription;
 use settings::translation::{Address, is_loopback};
 
@@ -74,7 +75,7 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
     for (key, value) in &mut values {
         if key.ends_with("listen") {
             *value = moved(key, value, new, like, &mut taken);
-        } else if is_own_file(key) && host(&new.peer) != host(&like.own().addresses[PEER]) {
+        } else if is_own_file(key) && host_part(&new.peer) != host_part(&like.own().addresses[PEER]) {
             // The certificate of the other member is for another host.
             *value = renamed(value, like, new);
         }
@@ -105,17 +106,13 @@ pub(super) fn sections(new: &MemberLine, like: &Configuration, is_twin: bool) ->
     text
 }
 
-fn host(address: &str) -> &str {
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
 fn addresses(list: &str) -> impl Iterator<Item = Address> {
     list.split(',').filter_map(Address::read)
 }
 
 fn shares_machine(new: &MemberLine, like: &Configuration) -> bool {
-    let one = host(&new.peer);
-    let other = host(&like.own().addresses[PEER]);
+    let one = host_part(&new.peer);
+    let other = host_part(&like.own().addresses[PEER]);
     one == other || (is_loopback(one) && is_loopback(other))
 }
 
@@ -144,7 +141,7 @@ fn taken_ports(new: &MemberLine, like: &Configuration, values: &BTreeMap<String,
 /// The further listen addresses of a protocol, on the new host. An address for one machine or for all interfaces stays so.
 fn moved(key: &str, list: &str, new: &MemberLine, like: &Configuration, taken: &mut BTreeSet<u16>) -> String {
     let protocol = key.split('.').next().unwrap_or_default();
-    let new_host = host(new.client.get(protocol).unwrap_or(&new.peer));
+    let new_host = host_part(new.client.get(protocol).unwrap_or(&new.peer));
     let moved = addresses(list).map(|old| {
         let stays = old.is_any() || (old.is_loopback() && !is_loopback(new_host));
         let mut address = if stays { old.clone() } else { Address::on(new_host, old.port) };

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use plumbing::address::{bare, host_part};
 use tokio::task::JoinSet;
 
 use super::finding::{Check, Finding};
@@ -39,8 +40,8 @@ fn hosts(configuration: &Configuration) -> BTreeMap<String, String> {
     });
     let mut hosts = BTreeMap::new();
     for (address, key) in own.chain(members) {
-        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-        if host.trim_matches(['[', ']']).parse::<IpAddr>().is_err() {
+        let host = host_part(&address);
+        if bare(host).parse::<IpAddr>().is_err() {
             hosts.entry(host.to_owned()).or_insert(key);
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use frontend::{Listen, ListenError};
 use node::{BoundPort, LOOKUP_TIMEOUT, Resolver};
+use plumbing::address::port_part;
 
 use super::finding::{Check, Finding};
 use super::loopback;
@@ -112,7 +113,7 @@ fn judge_range(places: &[ListenAddress], range: &str, reserved: &str) -> Vec<Fin
         })
     };
     let finding = |place: &ListenAddress| {
-        let port: u16 = place.address.rsplit_once(':')?.1.parse().ok()?;
+        let port = port_part(&place.address)?;
         ((first..=last).contains(&port) && !is_reserved(port)).then(|| {
             let message = format!(
                 "port {port} ({}) may be taken by an outgoing connection before a start: use a port outside {first} to {last}, or \

@@ -18,6 +18,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use plumbing::address::{HostPort, bare};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
@@ -113,7 +114,8 @@ impl Resolver {
     /// The look-up fails or exceeds `limit`, and no address is known.
     pub async fn resolve(&self, address: &str, limit: Duration) -> Result<Vec<SocketAddr>, LookupError> {
         let invalid = || LookupError { host: address.to_owned(), reason: "the form is not HOST:PORT".to_owned() };
-        let (host, port) = split(address).ok_or_else(invalid)?;
+        let HostPort { host, port } = HostPort::parse(address).ok_or_else(invalid)?;
+        let host = bare(host);
         if let Ok(ip) = host.parse() {
             return Ok(vec![SocketAddr::new(ip, port)]);
         }
@@ -132,7 +134,9 @@ impl Resolver {
 
     /// Takes `ip` for the host of `address`, unless an address is known. The next answer of the system replaces it.
     pub(crate) fn suggest(&self, address: &str, ip: IpAddr) {
-        if let Some((host, _)) = split(address).filter(|(host, _)| self.known(host).is_none()) {
+        if let Some(host) = HostPort::parse(address).map(|parts| bare(parts.host))
+            && self.known(host).is_none()
+        {
             self.names().remember(host, vec![SocketAddr::new(ip, 0)]);
         }
     }
@@ -213,11 +217,6 @@ impl Names {
 
 fn ask_system(host: &str) -> io::Result<Vec<SocketAddr>> {
     Ok((host, 0).to_socket_addrs()?.collect())
-}
-
-fn split(address: &str) -> Option<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
 /// [`Resolver::resolve`] by the default resolver of the process.

@@ -14,6 +14,7 @@ use hyper::header::HeaderValue;
 use hyper::http::request::Builder;
 use hyper::{Request, Response, StatusCode, Version, header};
 use hyper_util::rt::TokioIo;
+use plumbing::address::{bare, host_part};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tls::MaybeTls;
@@ -191,10 +192,9 @@ async fn without_tls(address: &str, socket: TcpStream) -> anyhow::Result<TcpStre
 
 /// The member's certificate must name the host of `address`.
 async fn handshake(credentials: &Credentials, address: &str, socket: TcpStream) -> std::io::Result<MaybeTls> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     match credentials {
         Credentials::Member(encryption) => encryption.mutual.connect(address, socket).await,
-        Credentials::Account(_, Some(connector)) => connector.connect(host, socket).await,
+        Credentials::Account(_, Some(connector)) => connector.connect(bare(host_part(address)), socket).await,
         Credentials::Account(_, None) => Ok(MaybeTls::Plain(socket)),
     }
 }

@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use node::BoundPort;
+use plumbing::address::{HostPort, port_part};
 use tokio::net::TcpListener;
 
 /// The name of the port of a protocol that has only one.
@@ -21,8 +22,8 @@ pub struct NamedPort {
 /// The address `host:port` with its port moved by `offset`. `None` if that is outside 1 to 65535.
 #[must_use]
 pub fn offset_address(address: &str, offset: i32) -> Option<String> {
-    let (host, port) = address.rsplit_once(':')?;
-    let moved = i32::from(port.parse::<u16>().ok()?).checked_add(offset)?;
+    let HostPort { host, port } = HostPort::parse(address)?;
+    let moved = i32::from(port).checked_add(offset)?;
     u16::try_from(moved).ok().filter(|port| *port > 0).map(|port| format!("{host}:{port}"))
 }
 
@@ -61,7 +62,7 @@ impl ListenError {
 
     /// What is wrong and what to do about it.
     fn advice(&self) -> String {
-        let port = self.address.rsplit_once(':').map_or("", |(_, port)| port);
+        let port = port_part(&self.address).unwrap_or_default();
         match self.source.kind() {
             ErrorKind::AddrInUse => format!(
                 "address already in use. `ss -ltnp 'sport = :{port}'` shows the process: stop it, or change the port"

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use plumbing::address::{bare, host_part};
 use tls::{Connector, MaybeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -146,8 +147,7 @@ impl OldServer {
     pub async fn connect(&self) -> io::Result<MaybeTls> {
         let socket = node::connect(&self.address).await?;
         let Some([connector, _]) = &self.tls else { return Ok(MaybeTls::Plain(socket)) };
-        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
-        connector.connect(host.trim_matches(['[', ']']), socket).await
+        connector.connect(bare(host_part(&self.address)), socket).await
     }
 
     /// Sends a request on a new connection, and reads until the server closes it.

@@ -1,6 +1,8 @@
 //! Values as Go's flag package and Java's properties read them: yes and no, whole numbers, addresses, notes.
 //! Knows no key.
 
+use plumbing::address::{HostPort, bare};
+
 /// Yes or no as Go reads it, in any letter case; and `yes` and `on` as YAML has them.
 #[must_use]
 pub fn yes_or_no(text: &str) -> Option<bool> {
@@ -50,8 +52,7 @@ impl Address {
     /// `host:port`.
     #[must_use]
     pub fn read(text: &str) -> Option<Address> {
-        let (host, port) = text.trim().rsplit_once(':')?;
-        let port = port.parse().ok().filter(|port| *port > 0)?;
+        let HostPort { host, port } = HostPort::parse(text.trim()).filter(|parts| parts.port > 0)?;
         Some(Address { host: host_of(host)?, port })
     }
 
@@ -98,16 +99,14 @@ pub fn host_of(text: &str) -> Option<String> {
 /// Whether a host stands for every interface.
 #[must_use]
 pub fn is_any(host: &str) -> bool {
-    let bare = host.trim_matches(['[', ']']);
-    bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
+    bare(host).parse::<std::net::IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 /// Whether a host is this machine itself.
 #[must_use]
 pub fn is_loopback(host: &str) -> bool {
-    let bare = host.trim_matches(['[', ']']);
-    bare.eq_ignore_ascii_case("localhost")
-        || bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+    bare(host).eq_ignore_ascii_case("localhost")
+        || bare(host).parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 /// Where a note begins behind a value: at a `#` behind a blank, or in front of everything.

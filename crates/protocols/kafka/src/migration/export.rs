@@ -7,6 +7,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
+use plumbing::address::{HostPort, bare};
 use state::{LeaseId, State};
 use uuid::Uuid;
 
@@ -86,14 +87,10 @@ pub(super) fn controller(text: &str, listener_name: &str) -> Result<Voter, Strin
     let parse = || {
         let (id, rest) = text.split_once('@')?;
         let (address, directory) = rest.rsplit_once(':')?;
-        let (host, port) = address.rsplit_once(':')?;
+        let HostPort { host, port } = HostPort::parse(address)?;
         let directory = URL_SAFE_NO_PAD.decode(directory).ok()?;
-        let endpoint = Endpoint {
-            name: listener_name.to_owned(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().ok()?,
-            security_protocol: 0,
-        };
+        let endpoint =
+            Endpoint { name: listener_name.to_owned(), host: bare(host).to_owned(), port, security_protocol: 0 };
         Some(Voter { id: id.parse().ok()?, directory: Uuid::from_slice(&directory).ok()?, endpoints: vec![endpoint] })
     };
     parse().ok_or_else(|| format!("invalid controller {text:?}: use ID@HOST:PORT:DIRECTORY, as for kafka-storage"))

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use node::{Failure, Interest, Reason};
+use plumbing::address::{HostPort, bare};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
@@ -166,12 +167,12 @@ fn voters(shared: &Shared) -> Vec<Voter> {
     let status = shared.member.status();
     let voters = status.members.iter().filter_map(|member| {
         let address = member.client.get(super::PROTOCOL_NAME)?.split(',').next()?;
-        let (host, port) = address.rsplit_once(':')?;
+        let HostPort { host, port } = HostPort::parse(address)?;
         let id = shared.controller_id(member.id);
         let endpoint = Endpoint {
             name: shared.settings.listener_name.clone(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: port.parse().ok()?,
+            host: bare(host).to_owned(),
+            port,
             security_protocol: 0,
         };
         Some(Voter { id, directory: directory_id(&status.ensemble, id), endpoints: vec![endpoint] })

@@ -1,6 +1,7 @@
 //! The members as Sentinels, and the reserved set that names the leader's port for locks. Knows no row and no connection.
 
 use node::{MemberStatus, NodeId, Status};
+use plumbing::address::{HostPort, bare};
 
 use crate::controller::{Address, Mode, Server, Topology};
 use crate::settings::PROTOCOL_NAME;
@@ -22,8 +23,8 @@ pub(super) fn run_id(ensemble_id: u64, member: NodeId) -> String {
 }
 
 fn client_address(member: &MemberStatus, port_name: &str) -> Option<Address> {
-    let (host, port) = member.client.get(port_name)?.rsplit_once(':')?;
-    Some(Address::new(host.trim_start_matches('[').trim_end_matches(']'), port.parse().ok()?))
+    let HostPort { host, port } = HostPort::parse(member.client.get(port_name)?)?;
+    Some(Address::new(bare(host), port))
 }
 
 /// The other members that serve Sentinel's clients.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use node::MemberRole;
+use plumbing::address::host_part;
 use serde_json::{Map, Value, json};
 
 use super::disk::{Sizes, sizes};
@@ -267,7 +268,7 @@ fn dump(shared: &Shared) -> Value {
 fn leader(shared: &Shared) -> Value {
     let status = shared.handle.status();
     let leader = status.leader.and_then(|leader| status.member(leader));
-    let address = leader.map(|leader| leader.peer.rsplit_once(':').map_or("", |(host, _)| host).to_owned());
+    let address = leader.map(|leader| host_part(&leader.peer));
     json!({
         "is_leader": status.role == MemberRole::Leader,
         "leader_id": status.leader.map(|leader| leader.0),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use node::{MemberRole, Meter};
+use plumbing::address::port_part;
 
 use super::disk::{Sizes, sizes};
 use super::shared::{ClientInfo, Shared};
@@ -408,7 +409,7 @@ fn configuration(shared: &Shared) -> String {
 pub(super) fn ensemble_settings(shared: &Shared) -> Vec<(&'static str, u64)> {
     let status = shared.handle.status();
     let own = status.member(status.id);
-    let port = own.and_then(|own| own.peer.rsplit_once(':')?.1.parse().ok()).unwrap_or(0);
+    let port = own.and_then(|own| port_part(&own.peer)).map_or(0, u64::from);
     let peer_type = u64::from(own.is_some_and(|own| !own.voter));
     vec![
         ("initLimit", 10),

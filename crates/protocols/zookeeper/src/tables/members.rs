@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use node::{MemberEntry, Members, id_of};
+use plumbing::address::{HostPort, host_part, port_part};
 
 /// The key under which a member's address for these clients stands.
 pub(crate) const PROTOCOL_NAME: &str = "zookeeper";
@@ -40,8 +41,8 @@ impl Advertised {
         let mut listed = BTreeMap::new();
         for part in text.split(',').map(str::trim) {
             let entry = part.split_once('=').and_then(|(id, address)| {
-                let (host, port) = address.trim().rsplit_once(':')?;
-                let is_address = !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0);
+                let HostPort { host, port } = HostPort::parse(address.trim())?;
+                let is_address = !host.is_empty() && port > 0;
                 is_address.then_some((id.trim().parse().ok()?, address.trim().to_owned()))
             });
             let Some((id, address)) = entry else {
@@ -90,15 +91,14 @@ impl Server {
             _ => (address, false),
         };
         let (peer, election_port) = address.rsplit_once(':')?;
-        let (host, port) = peer.trim().rsplit_once(':')?;
-        port.parse::<u16>().ok()?;
+        let host = HostPort::parse(peer.trim())?.host;
         let client =
             client.into_iter().flat_map(|client| client.split(';')).map(str::trim).find(|part| !part.is_empty());
         let client = client.map(|client| match client.rsplit_once(':') {
             Some(_) => client.to_owned(),
             None => format!("{ANY_HOST}:{client}"),
         });
-        if host.is_empty() || client.as_ref().is_some_and(|client| port_of(client).is_none()) {
+        if host.is_empty() || client.as_ref().is_some_and(|client| port_part(client).is_none()) {
             return None;
         }
         Some(Server {
@@ -113,15 +113,15 @@ impl Server {
     /// Where clients reach it, by an address that is one.
     pub(crate) fn client_address(&self) -> Option<String> {
         let client = self.client.as_ref()?;
-        let (host, port) = client.rsplit_once(':')?;
-        let own_host = self.peer.rsplit_once(':').map_or(self.peer.as_str(), |(host, _)| host);
+        let HostPort { host, port } = HostPort::parse(client)?;
+        let own_host = host_part(&self.peer);
         Some(if matches!(host, ANY_HOST | "[::]") { format!("{own_host}:{port}") } else { client.clone() })
     }
 
     /// The same server as a client stated it before, where that says the same in other words.
     fn stated_like(mut self, before: &Server) -> Server {
         if (self.id, &self.peer) == (before.id, &before.peer) {
-            let port = port_of(&self.peer).unwrap_or_default();
+            let port = port_part(&self.peer).unwrap_or_default();
             // The Java client takes no line in which the two ports are equal.
             if self.election_port == beside(port) && before.election_port != port {
                 self.election_port = before.election_port;
@@ -143,10 +143,6 @@ impl fmt::Display for Server {
     }
 }
 
-fn port_of(address: &str) -> Option<u16> {
-    address.rsplit_once(':')?.1.parse().ok()
-}
-
 /// The lines of all members, without the line of the version. A member alone is what the real server calls
 /// standalone: it says nothing.
 pub(crate) fn lines(members: &Members, advertised: &Advertised) -> String {
@@ -157,7 +153,7 @@ pub(crate) fn lines(members: &Members, advertised: &Advertised) -> String {
         let peer = member.address.peer.clone();
         let server = Server {
             id: id_of(member.address.id),
-            election_port: beside(port_of(&peer).unwrap_or_default()),
+            election_port: beside(port_part(&peer).unwrap_or_default()),
             peer,
             // Who is to vote as soon as it is caught up is told to be what it was asked to be.
             is_observer: !(member.voter || member.promoting),

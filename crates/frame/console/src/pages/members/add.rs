@@ -2,6 +2,7 @@
 
 use admin::{ADMIN, PEER};
 use maud::{Markup, html};
+use plumbing::address::port_part;
 
 use super::order::{Kind, port_field};
 use super::recovery::file_word;
@@ -29,8 +30,10 @@ pub(super) fn form(context: &Context, refusal: Option<&str>) -> Page {
     let own = context.admin().report().and_then(|own| own.members.into_iter().find(|member| member.name == own.name));
     let port = |label: &str, port: &str, is_required: bool| {
         let address = own.as_ref().and_then(|own| if port == PEER { Some(&own.peer) } else { own.client.get(port) });
-        let number = address.and_then(|address| address.rsplit_once(':')).map_or("port", |(_, number)| number);
-        input(label, &port_field(port), is_required, Some(format!("host:{}", visible(number))))
+        let number = address
+            .and_then(|address| port_part(address))
+            .map_or_else(|| "port".to_owned(), |number| number.to_string());
+        input(label, &port_field(port), is_required, Some(format!("host:{number}")))
     };
     let priority = context.query.number::<u8>("priority").unwrap_or(0);
     let priority = html! { input id="priority" name="priority" type="number" min="0" max="255" value=(priority); };

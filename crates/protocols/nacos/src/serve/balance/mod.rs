@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::{PeerAnswer, Topic};
+use plumbing::address::HostPort;
 use prost::Message;
 use tracing::info;
 
@@ -82,7 +83,7 @@ pub(super) fn run(shared: Arc<Shared>) -> impl Future<Output = ()> {
 
 fn answer(shared: &Shared, question: &Question) -> Load {
     for Move { to, clients, .. } in question.moves.iter().filter(|one| one.from == shared.run) {
-        let to = to.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+        let to = HostPort::parse(to).map(|to| (to.host, to.port));
         move_clients(shared, usize::try_from(*clients).unwrap_or(usize::MAX), to, |_| true);
     }
     let status = shared.member.status();

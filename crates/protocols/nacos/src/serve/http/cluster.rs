@@ -7,6 +7,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use frontend::MetricsPage;
 use node::{MemberStatus, Status};
+use plumbing::address::{HostPort, host_part, port_part};
 use serde_json::{Value, json};
 
 use super::response::{self, Refusal, Reply, Response};
@@ -93,13 +94,12 @@ pub(in crate::serve) fn own_address(status: &Status) -> &str {
 
 /// Nacos's `Member`.
 fn describe(status: &Status, member: &MemberStatus, address: &str) -> Value {
-    let (ip, port) = address.rsplit_once(':').unwrap_or((address, ""));
     let leader = status.members.iter().find(|other| Some(other.id) == status.leader).map(|leader| &leader.peer);
     let voters: Vec<&String> = status.members.iter().filter(|other| other.voter).map(|voter| &voter.peer).collect();
     let group = json!({"leader": leader, "raftGroupMember": voters, "term": status.term});
     json!({
-        "ip": ip,
-        "port": port.parse::<u16>().unwrap_or_default(),
+        "ip": host_part(address),
+        "port": port_part(address).unwrap_or_default(),
         "address": address,
         "state": node_state(member),
         "failAccessCnt": 0,
@@ -211,7 +211,7 @@ fn connections(call: &Call) -> Reply {
 /// `redirectAddress`. Without it, a client chooses another server of its list.
 fn redirect(call: &Call) -> Result<Option<(&str, u16)>, Refusal> {
     let Some(address) = call.parameters.get("redirectAddress") else { return Ok(None) };
-    let parsed = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
+    let parsed = HostPort::parse(address).map(|to| (to.host, to.port));
     parsed.map(Some).ok_or_else(|| Refusal::invalid(format!("invalid redirectAddress {address:.100}: give HOST:PORT")))
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use plumbing::address::port_part;
 
 use super::response::{self, Refusal, Reply, SERVER_ERROR};
 use super::{Call, Version};
@@ -76,13 +77,13 @@ fn state(call: &Call) -> BTreeMap<&'static str, Option<String>> {
     let limits = &call.shared.settings.config;
     let has_login = auth::is_enabled(shared);
     // The port under which the client reaches the member. A proxy may have another one than the listener.
-    let port = call.header("host").and_then(|host| host.rsplit_once(':')).and_then(|(_, port)| port.parse().ok());
+    let port = call.header("host").and_then(port_part);
     let values = [
         ("auth_enabled", has_login.to_string()),
         ("auth_admin_request", (has_login && !auth::has_administrator(shared)).to_string()),
         ("config_retention_days", limits.history_days.to_string()),
         ("maxContent", limits.max_content_bytes.to_string()),
-        ("server_port", port.unwrap_or(8848_u16).to_string()),
+        ("server_port", port.unwrap_or(8848).to_string()),
     ];
     let fixed = FIXED_STATE.map(|(name, value)| (name, value.to_owned()));
     fixed.into_iter().chain(values).map(|(name, value)| (name, Some(value))).chain([("function_mode", None)]).collect()
