@@ -5,7 +5,9 @@
 //! | [`address`] | `host:port` |
 //! | [`duration`] | durations as people and programs in Go write them |
 //! | [`human`] | sizes and tables for people, and escapes for terminals |
+//! | [`pattern`] | patterns with stars |
 
 pub mod address;
 pub mod duration;
 pub mod human;
+pub mod pattern;

@@ -29,6 +29,7 @@ pub(super) enum Translation {
 }
 
 use Translation::{Brokers, Count, Elsewhere, Flag, GroupLimit, Guard, Limit, No, Text, Time};
+use plumbing::pattern::matches;
 
 /// The largest `int` of Java, which stands for no limit.
 pub(super) const UNLIMITED: &str = "2147483647";
@@ -158,10 +159,4 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
 pub(super) fn find(name: &str) -> Option<Translation> {
     let row = KEYS.iter().find(|(names, _)| names.split_whitespace().any(|pattern| matches(pattern, name)));
     row.map(|(_, translation)| *translation)
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((front, back)) = pattern.split_once('*') else { return pattern == name };
-    name.strip_prefix(front)
-        .is_some_and(|rest| rest.char_indices().skip(1).any(|(at, _)| matches(back, &rest[at..])) || back.is_empty())
 }

@@ -3,10 +3,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use frontend::credentials::{Login, is_equal};
+use plumbing::pattern::matches;
 use prost::Message as _;
 
 use super::passwords::{PASSWORD_BYTES_MAX, check_hash, secret};
-use super::patterns::matches;
 use super::{Action, Resource, authorize, has_administrator, newest_view};
 use crate::command::Kind;
 use crate::error::Error;

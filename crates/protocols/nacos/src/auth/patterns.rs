@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use plumbing::pattern::matches;
+
 /// The name of the default namespace. A permission may also leave it out.
 pub(super) const PUBLIC: &str = "public";
 
@@ -71,14 +73,6 @@ fn covers(pattern: &str, [namespace, group, name]: &[String; 3]) -> bool {
 /// Whether a resource covers the public namespace by its name, and would not cover an empty one.
 pub(crate) fn names_public(resource: &str) -> bool {
     resource.split_once(':').is_some_and(|(namespaces, _)| matches(namespaces, PUBLIC) && !matches(namespaces, ""))
-}
-
-/// Whether `text` fits a pattern in which `*` stands for any text. Takes linear time.
-pub(super) fn matches(pattern: &str, text: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
-    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(start).and_then(|text| text.strip_suffix(end));
-    inner.and_then(|inner| middle.split('*').try_fold(inner, |text, part| Some(text.split_once(part)?.1))).is_some()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The settings of a Nacos server, each with its counterpart or the reason why it has none. Knows no member.
 
+use plumbing::pattern::matches;
 use settings::translation::{Document, SourceSetting};
 
 use self::Translation::{Elsewhere, Needless, Number, Only, Restriction, Unsupported};
@@ -114,8 +115,8 @@ pub(super) fn plain(name: &str) -> String {
 }
 
 fn find(name: &str) -> Option<Translation> {
-    let fits = |known: &str| known.strip_suffix('*').map_or(known == name, |start| name.starts_with(start));
-    KEYS.iter().find(|(names, _)| plain(names).split(' ').any(fits)).map(|(_, translation)| *translation)
+    let row = KEYS.iter().find(|(names, _)| plain(names).split(' ').any(|pattern| matches(pattern, name)));
+    row.map(|(_, translation)| *translation)
 }
 
 pub(super) fn is_known(name: &str) -> bool {

@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use frontend::ConnectionId;
 use node::{Charge, Delivery, Interest, Mailbox};
+use plumbing::pattern::matches;
 use state::State;
 use tokio::task::JoinHandle;
 
-use super::names::{DATA_ID_LENGTH, GROUP_LENGTH, check_key, check_namespace, covering, fits, is_match};
+use super::names::{DATA_ID_LENGTH, GROUP_LENGTH, check_key, check_namespace, covering, fits};
 use super::{ConfigKey, newest_view, search};
 use crate::auth::{Action, Resource, authorize, until_readable};
 use crate::error::Error;
@@ -89,7 +90,7 @@ impl Pattern {
 
     fn matches(&self, key: &ConfigKey) -> bool {
         let ConfigKey { namespace, group, data_id } = &self.parts;
-        *namespace == key.namespace && is_match(group, &key.group) && is_match(data_id, &key.data_id)
+        *namespace == key.namespace && matches(group, &key.group) && matches(data_id, &key.data_id)
     }
 
     fn prefix(&self) -> Vec<u8> {

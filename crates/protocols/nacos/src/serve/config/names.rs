@@ -54,14 +54,6 @@ pub(super) fn fits(name: &str, most: usize) -> bool {
     name.len() <= most || name.chars().nth(most).is_none()
 }
 
-/// Whether a text fits a pattern in which `*` stands for any text. The time is linear in both.
-pub(super) fn is_match(pattern: &str, text: &str) -> bool {
-    let Some((first, others)) = pattern.split_once('*') else { return pattern == text };
-    let (middle, last) = others.rsplit_once('*').unwrap_or(("", others));
-    let Some(inner) = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else { return false };
-    middle.split('*').try_fold(inner, |rest, part| rest.split_once(part).map(|(_, after)| after)).is_some()
-}
-
 /// The name that a right must cover for all matches of a pattern. The empty name stands for all names.
 pub(super) fn covering(pattern: &str) -> &str {
     if pattern.contains('*') { "" } else { pattern }
@@ -70,16 +62,6 @@ pub(super) fn covering(pattern: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_star_stands_for_any_text() {
-        for (pattern, text) in [("*", ""), ("a", "a"), ("a*", "ab"), ("*b", "ab"), ("*b*", "abc"), ("a*c*e", "abcde")] {
-            assert!(is_match(pattern, text), "{pattern} {text}");
-        }
-        for (pattern, text) in [("a", "ab"), ("a*a", "a"), ("*b", "ba"), ("*b*", "ac"), ("*c*b*", "abc")] {
-            assert!(!is_match(pattern, text), "{pattern} {text}");
-        }
-    }
 
     #[test]
     fn no_name_has_a_separator_or_any_length() {

@@ -2,9 +2,10 @@
 
 use std::ops::Bound;
 
+use plumbing::pattern::matches;
 use state::{Row, State};
 
-use super::names::{check_namespace, covering, is_match};
+use super::names::{check_namespace, covering};
 use super::{Config, ConfigKey, newest_view, read};
 use crate::auth::{Action, Resource, authorize};
 use crate::error::Error;
@@ -65,7 +66,7 @@ pub(crate) struct Found<T> {
 impl Search {
     fn matches(&self, key: &ConfigKey, row: &Row) -> bool {
         let fits =
-            |wanted: &str, name: &str| wanted.is_empty() || wanted == name || self.is_blurred && is_match(wanted, name);
+            |wanted: &str, name: &str| wanted.is_empty() || wanted == name || self.is_blurred && matches(wanted, name);
         if !fits(&self.group, &key.group) || !fits(&self.data_id, &key.data_id) {
             return false;
         }
@@ -76,7 +77,7 @@ impl Search {
         (self.app_name.is_empty() || self.app_name == details.app_name)
             && has_any(&self.config_tags, &details.config_tags)
             && has_any(&self.kinds, &details.kind)
-            && (self.content.is_empty() || is_match(&self.content, &content))
+            && (self.content.is_empty() || matches(&self.content, &content))
     }
 }
 
