@@ -2,7 +2,7 @@
 //!
 //! | module | what it holds |
 //! |---|---|
-//! | [`address`] | `host:port` |
+//! | [`address`] | `host:port`, and the addresses in Linux's table of sockets |
 //! | [`duration`] | durations as people and programs in Go write them |
 //! | [`human`] | sizes and tables for people, and escapes for terminals |
 //! | [`pattern`] | patterns with stars |

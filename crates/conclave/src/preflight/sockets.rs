@@ -1,7 +1,9 @@
 //! The process behind a port, by the tables under `/proc`. It knows no configuration.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
+
+use plumbing::address::from_socket_table;
 
 /// A running process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +36,7 @@ fn listening(table: &str, address: SocketAddr) -> Vec<String> {
         let local = fields.get(1)?;
         let state = fields.get(3)?;
         let inode = fields.get(9)?;
-        (*state == LISTEN && overlap(parse(local)?, address)).then(|| format!("socket:[{inode}]"))
+        (*state == LISTEN && overlap(from_socket_table(local)?, address)).then(|| format!("socket:[{inode}]"))
     };
     table.lines().skip(1).filter_map(socket).collect()
 }
@@ -43,18 +45,6 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
     let ip = one.ip().to_canonical();
     let other_ip = other.ip().to_canonical();
     one.port() == other.port() && (ip == other_ip || ip.is_unspecified() || other_ip.is_unspecified())
-}
-
-/// An address as the kernel writes it: the bytes in words of the processor, then the port.
-fn parse(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let word = |word: &[u8]| Some(u32::from_str_radix(std::str::from_utf8(word).ok()?, 16).ok()?.to_ne_bytes());
-    let words: Vec<[u8; 4]> = ip.as_bytes().chunks(8).map(word).collect::<Option<_>>()?;
-    let ip = match words.as_slice() {
-        [word] => IpAddr::from(*word),
-        words => IpAddr::from(<[u8; 16]>::try_from(words.as_flattened()).ok()?),
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
 }
 
 #[cfg(test)]
@@ -73,13 +63,5 @@ mod tests {
         assert_eq!(super::listener(everywhere).map(|process| process.id), own);
         let elsewhere = SocketAddr::new("127.0.0.2".parse().unwrap(), address.port());
         assert_ne!(super::listener(elsewhere).map(|process| process.id), own);
-    }
-
-    #[test]
-    #[cfg(target_endian = "little")]
-    fn addresses_of_both_kinds_are_read() {
-        assert_eq!(parse("0100007F:094B"), Some("127.0.0.1:2379".parse().unwrap()));
-        assert_eq!(parse("00000000000000000000000001000000:0050"), Some("[::1]:80".parse().unwrap()));
-        assert_eq!([parse("0100007F"), parse("x:1"), parse("0100007F0100007F:1")], [None; 3]);
     }
 }

@@ -6,6 +6,8 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, SocketAddr};
 
+use plumbing::address::from_socket_table;
+
 /// The most lines of each table that are read. Their order is that of a hash, so they are a fair sample.
 const LINES_MAX: usize = 4096;
 
@@ -55,18 +57,7 @@ fn parse(line: &str) -> Option<Socket> {
         attempts if attempts >= ATTEMPTS || probes >= PROBES => Path::Silent,
         _ => Path::Unclear,
     };
-    Some(Socket { local: address(local)?, client: address(client)?.ip(), path })
-}
-
-/// The host is written as words of 32 bits, in the machine's byte order.
-fn address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.split_once(':')?;
-    let word = |at: usize| Some(u32::from_str_radix(host.get(8 * at..8 * at + 8)?, 16).ok()?.to_ne_bytes());
-    let host = match host.len() {
-        8 => IpAddr::from(word(0)?),
-        _ => IpAddr::from(<[u8; 16]>::try_from([word(0)?, word(1)?, word(2)?, word(3)?].as_flattened()).ok()?),
-    };
-    Some(SocketAddr::new(host.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+    Some(Socket { local: from_socket_table(local)?, client: from_socket_table(client)?.ip(), path })
 }
 
 #[cfg(test)]
