@@ -392,6 +392,7 @@ pub(crate) static SUITES: &[Suite] = &[
 
 /// The code that the simulator runs.
 const SIMULATED: &[&str] = &[
+    "crates/base/plumbing/src/random.rs",
     "crates/core/raft/",
     "crates/core/log/",
     "crates/core/state/",

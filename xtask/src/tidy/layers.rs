@@ -41,9 +41,9 @@ const FEW: usize = 6;
 /// Small crates without asynchronous code: the crates of ours that each may use, and the most dependencies from outside.
 const SMALL: [(&str, &[&str], usize); 12] = [
     ("core/raft", &[], 0),
-    ("core/log", &["base/os"], FEW),
+    ("core/log", &["base/os", "base/plumbing"], FEW),
     ("core/state", &[], FEW),
-    ("core/member", &["core/raft", "core/state"], FEW),
+    ("core/member", &["base/plumbing", "core/raft", "core/state"], FEW),
     ("frame/http2", &[], FEW),
     ("frame/placement", &[], 0),
     ("frame/settings", &["base/plumbing"], FEW),

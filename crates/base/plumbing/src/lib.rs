@@ -6,8 +6,10 @@
 //! | [`duration`] | durations as people and programs in Go write them |
 //! | [`human`] | sizes and tables for people, and escapes for terminals |
 //! | [`pattern`] | patterns with stars |
+//! | [`random`] | seeded random numbers |
 
 pub mod address;
 pub mod duration;
 pub mod human;
 pub mod pattern;
+pub mod random;

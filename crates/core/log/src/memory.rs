@@ -9,6 +9,8 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use plumbing::random::Random;
+
 use self::bit_rot::DelayedWrite;
 pub use self::bit_rot::MisdirectedWrite;
 use crate::error::Operation;
@@ -107,7 +109,7 @@ impl MemoryStorage {
     #[must_use]
     pub fn crash(&self, seed: u64) -> MemoryStorage {
         let next = self.kill();
-        self.locked().lose_power(&mut Rng::new(seed));
+        self.locked().lose_power(&mut Random(seed));
         next
     }
 
@@ -230,7 +232,7 @@ impl Disk {
         if (used + length) as u64 > capacity { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 
-    fn lose_power(&mut self, rng: &mut Rng) {
+    fn lose_power(&mut self, rng: &mut Random) {
         // Crashes that keep almost all or almost no changes find other bugs than an even mix does.
         let keep_percent = [0, 10, 50, 90, 100][rng.below(5)];
         self.late = None;
@@ -289,7 +291,7 @@ impl Change {
         }
     }
 
-    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, rng: &mut Rng) {
+    fn apply_partly(&self, inode: &mut Inode, keep_percent: u64, rng: &mut Random) {
         match self {
             Change::Length(_) if rng.percent(keep_percent) => self.apply_durably(inode),
             Change::Length(_) => {}
@@ -462,32 +464,5 @@ impl Storage for MemoryStorage {
         disk.unsynced_names.clear();
         disk.durable_names = disk.names.clone();
         Ok(())
-    }
-}
-
-/// A SplitMix64 generator, which gives the same numbers on every platform.
-struct Rng {
-    state: u64,
-}
-
-impl Rng {
-    fn new(seed: u64) -> Rng {
-        Rng { state: seed }
-    }
-
-    fn next(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    fn below(&mut self, bound: usize) -> usize {
-        usize::try_from(self.next() % bound as u64).expect("less than a usize")
-    }
-
-    fn percent(&mut self, percent: u64) -> bool {
-        self.next() % 100 < percent
     }
 }

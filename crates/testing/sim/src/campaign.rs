@@ -115,7 +115,7 @@ impl CampaignResult {
             Ok(report) => {
                 self.seeds += 1;
                 self.simulated += Duration::from_nanos(report.simulated);
-                self.digest ^= crate::rng::mix(report.digest ^ seed);
+                self.digest ^= plumbing::random::mix(report.digest ^ seed);
                 self.coverage.merge(&report.coverage);
             }
             Err(description) => self.findings.push(Finding { seed, description }),

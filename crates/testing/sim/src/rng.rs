@@ -1,6 +1,8 @@
 //! Random numbers of a simulation. Every choice comes from an [`Rng`] that derives from the seed, so the seed
 //! determines the whole run.
 
+use plumbing::random::Random;
+
 /// A stream of random numbers (xoshiro256++ by Blackman and Vigna, seeded by SplitMix64 as they advise).
 ///
 /// Whole numbers only: no result depends on how a machine rounds.
@@ -13,12 +15,8 @@ impl Rng {
     /// The stream that belongs to a seed.
     #[must_use]
     pub fn new(seed: u64) -> Rng {
-        let mut counter = seed;
-        let state = [(); 4].map(|()| {
-            counter = counter.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            mix(counter)
-        });
-        Rng { state }
+        let mut seeds = Random(seed);
+        Rng { state: [(); 4].map(|()| seeds.next()) }
     }
 
     /// Derives an independent stream, so that the draws of one part of the simulation do not shift those of another.
@@ -92,15 +90,6 @@ impl Rng {
             things.swap(end, other);
         }
     }
-}
-
-/// The finaliser of SplitMix64 (Steele, Lea, Flood): spreads every bit over all others.
-#[must_use]
-pub fn mix(value: u64) -> u64 {
-    let mut mixed = value;
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
 }
 
 #[cfg(test)]

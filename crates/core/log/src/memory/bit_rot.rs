@@ -5,7 +5,9 @@
 
 use std::ops::Range;
 
-use super::{Change, Disk, Inode, MemoryStorage, Rng, SECTOR};
+use plumbing::random::Random;
+
+use super::{Change, Disk, Inode, MemoryStorage, SECTOR};
 
 /// A fault that loses or misdirects an upcoming write, although its sync succeeds.
 #[derive(Clone, Debug)]
@@ -137,7 +139,7 @@ impl Disk {
             return None;
         }
         let misdirection = self.misdirection.take()?;
-        let mut rng = Rng::new(misdirection.seed);
+        let mut rng = Random(misdirection.seed);
         let (offset, bytes) = writes[rng.below(writes.len())];
         // The fault hits the whole write in half of the cases, and otherwise a random range of its sectors.
         let sectors = bytes.len().div_ceil(SECTOR);

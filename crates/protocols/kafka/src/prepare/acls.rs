@@ -42,7 +42,7 @@ impl Decision<'_, '_> {
                 && !decision.has_entry(&entry)
                 && created.insert(row_value(&entry))
             {
-                let entry = AccessControlEntryRecord { id: decision.random.uuid(), ..entry };
+                let entry = AccessControlEntryRecord { id: super::random::uuid(&mut decision.random), ..entry };
                 decision.effects.append(entry.into());
             }
             Some(AclCreationResult::default().with_error_code(code).with_error_message(message))

@@ -92,7 +92,7 @@ impl Decision<'_, '_> {
         let configs = self.configs_of_new_topic(&name, settings.collect())?;
         let partitions = self.new_partitions(topic)?;
         self.mutations.spend(partitions.len())?;
-        let topic_id = self.random.uuid();
+        let topic_id = super::random::uuid(&mut self.random);
         let replicas = i16::try_from(partitions[0].replicas.len()).unwrap_or(i16::MAX);
         let answer = CreatableTopicResult::default()
             .with_topic_id(topic_id)

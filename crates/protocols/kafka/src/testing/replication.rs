@@ -119,7 +119,7 @@ fn ask<M: Message>(controller: &mut Leader, message: &M) -> M::Response {
 
 impl Simulation {
     fn of_seed(seed: u64) -> Simulation {
-        let mut random = Random::new(seed);
+        let mut random = Random(seed);
         let min_in_sync = 1 + random.below(2);
         let allows_unclean = random.below(5) == 0;
         Simulation::new(random, min_in_sync, allows_unclean)
@@ -434,7 +434,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_missed_an_unclean_election_acknowledges_nothing_that_must_last() {
-        let mut world = Simulation::new(Random::new(0), 1, true);
+        let mut world = Simulation::new(Random(0), 1, true);
         // Brokers 2 and 3 leave the in-sync set and return, so broker 1 alone has the record.
         for id in [2, 3] {
             world.pause(id);

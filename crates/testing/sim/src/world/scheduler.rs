@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use plumbing::random::mix;
+
 use super::action::{Action, FaultStep, FaultUndo};
 use crate::clock::{MILLISECOND, SECOND};
 use crate::invariants::{Invariant, Verdict, Violation, ensure};
-use crate::rng::{Rng, mix};
+use crate::rng::Rng;
 
 /// More steps than this in one simulated second count as a livelock.
 const STEPS_IN_A_SECOND: u64 = 1_000_000;

@@ -9,5 +9,7 @@ pub(super) mod event;
 pub(super) mod fair_queue;
 pub(super) mod job;
 pub(super) mod quorum;
-pub(super) mod random;
 pub(super) mod request;
+
+// The member's only source of randomness. The caller supplies the seed, so the same seed gives the same run.
+pub(super) use plumbing::random;

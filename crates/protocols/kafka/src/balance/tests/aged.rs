@@ -182,7 +182,7 @@ fn check_leftovers(disks: &Disks) {
 }
 
 fn run_aged(seed: u64) {
-    let random = &mut Random::new(seed);
+    let random = &mut Random(seed);
     let mut disks = draw(random);
     disks.cluster = disks.cluster.replaced_after(pick(random, &[u32::MAX, 7]));
     let cluster = &mut disks.cluster;

@@ -282,7 +282,7 @@ fn a_full_disk_takes_nothing_and_old_sizes_delay_the_balance() {
 fn random_events_end_in_balance() {
     const RACKS: [&str; 3] = ["a", "b", "c"];
     for seed in 0..6 {
-        let mut random = Random::new(seed);
+        let mut random = Random(seed);
         let mut cluster = Cluster::new(&["a", "b", "c", "a", "b", "c"], &[("orders", 10), ("logs", 7)]);
         cluster.set("rebalance=always heal=on heal_delay=1m");
         let rack = |broker: i32| RACKS[(broker as usize - 1) % 3];

@@ -117,7 +117,7 @@ impl<'s, 't> Decision<'s, 't> {
             mutations: Mutations::new(&request.options, &progress),
             request,
             term: 0,
-            random: Random::new(progress.random),
+            random: Random(progress.random),
             writer: None,
             effects: Effects::default(),
             denied: RefCell::new(Some(progress.report.denied.clone()).filter(|denied| !denied.is_empty())),
@@ -172,7 +172,7 @@ impl<'s, 't> Decision<'s, 't> {
 
     fn cursor(&mut self) -> Bytes {
         self.progress.report = self.report();
-        self.progress.random = self.random.seed();
+        self.progress.random = self.random.0;
         self.progress.encode(&self.results)
     }
 

@@ -234,7 +234,7 @@ const FEATURES: [(&str, &[i16]); 7] = [
 
 /// The steps of a seed.
 pub(super) fn draw(seed: u64, steps: usize) -> Vec<Step> {
-    let mut dice = Generator(Random::new(seed.wrapping_mul(0x9e37_79b9).wrapping_add(1)));
+    let mut dice = Generator(Random(seed.wrapping_mul(0x9e37_79b9).wrapping_add(1)));
     let start = (1..=BROKERS).map(|broker| Step::Start { broker, clean: false });
     let create = (0..4).map(|topic| {
         let replicas = (0..3).map(|next| 1 + (topic + next) % BROKERS).collect();

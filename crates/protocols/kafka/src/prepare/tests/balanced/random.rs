@@ -17,7 +17,7 @@ fn moves_keep_the_in_sync_count_and_have_exactly_their_throttles() {
     let mut finished = 0;
     for seed in 0..SEEDS {
         let (mut leader, _) = cluster();
-        let mut random = Random::new(seed);
+        let mut random = Random(seed);
         for name in TOPICS {
             leader.create(name, &[1, 2, 3], &[]);
         }
