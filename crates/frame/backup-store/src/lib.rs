@@ -11,15 +11,11 @@
 mod encryption;
 mod s3;
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 pub use encryption::{Identities, Recipients};
 pub use s3::{S3, S3Options};
-
-/// The longest file of keys or certificates.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A configuration key whose value cannot work.
 #[derive(Debug, thiserror::Error)]
@@ -37,17 +33,10 @@ impl InvalidOption {
     }
 }
 
-/// The text of a small file, without the byte order mark of Windows editors. An error names the file.
+/// The text of a file of keys or certificates. An error names the file.
 fn read_text(path: &Path) -> io::Result<String> {
     // The kind is dropped: `NotFound` stands for a missing object.
-    let failed =
-        |problem: &dyn std::fmt::Display| io::Error::other(format!("cannot read {}: {problem}", path.display()));
-    let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
-    if read.map_err(|error| failed(&error))? as u64 > FILE_BYTES_MAX {
-        return Err(failed(&format!("it is longer than {FILE_BYTES_MAX} bytes")));
-    }
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    settings::text::read(path).map_err(|problem| io::Error::other(format!("{}: {problem}", path.display())))
 }
 
 #[cfg(test)]

@@ -21,54 +21,41 @@ pub fn read(path: &Path) -> Result<String, String> {
     decode(&bytes)
 }
 
-/// The text that these bytes hold.
+/// The text of these bytes, with `\n` behind each line. They are UTF-8, unless a byte order mark says UTF-16.
+///
+/// # Errors
+/// They are no text, or a character outside of the comments is damaged. The error names the line, but not its text, which may be a password.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     if let Some(advice) = crate::archive::advice(bytes) {
         return Err(advice);
     }
-    let text = match bytes {
-        [0xEF, 0xBB, 0xBF, rest @ ..] => utf_8(rest)?,
-        [0xFF, 0xFE, rest @ ..] => utf_16(rest, u16::from_le_bytes)?,
-        [0xFE, 0xFF, rest @ ..] => utf_16(rest, u16::from_be_bytes)?,
-        // Without a mark, the zeros beside ASCII tell the order.
-        [first, 0, second, 0, ..] if *first != 0 && *second != 0 => utf_16(bytes, u16::from_le_bytes)?,
-        [0, first, 0, second, ..] if *first != 0 && *second != 0 => utf_16(bytes, u16::from_be_bytes)?,
-        _ => utf_8(bytes)?,
-    };
+
+    let (text, encoding, is_damaged) = encoding_rs::UTF_8.decode(bytes);
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     if let Some(line) = text.lines().position(|line| line.contains('\0')) {
-        return Err(format!("line {} contains a zero byte: this is not a text file", line + 1));
+        return Err(format!("line {} contains a zero byte: this is not a text file in UTF-8", line + 1));
     }
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
-}
-
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err("invalid UTF-16: save the file as UTF-8".to_owned()),
-    }
-}
-
-/// Comments may be in any encoding: nobody reads them here.
-fn utf_8(bytes: &[u8]) -> Result<String, String> {
-    if let Ok(text) = std::str::from_utf8(bytes) {
-        return Ok(text.to_owned());
-    }
-    let mut text = String::new();
-    for (number, line) in (1..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
-        if let Err(error) = std::str::from_utf8(line) {
-            let before = String::from_utf8_lossy(&line[..error.valid_up_to()]).into_owned();
-            let is_comment = before.trim_start().starts_with(['#', '!', ';']) || before.contains(" #");
-            if !is_comment {
-                // Without the text: it may be a password.
-                let column = before.chars().count() + 1;
-                return Err(format!("line {number}: invalid UTF-8 in column {column}. Save the file as UTF-8"));
-            }
-        }
-        text.push_str(&String::from_utf8_lossy(line));
+    if is_damaged && let Some((line, column)) = first_damage(&text) {
+        return Err(format!("line {line}: invalid {} in column {column}. Save the file as UTF-8", encoding.name()));
     }
     Ok(text)
+}
+
+/// The line and the column of the first damaged character that is in no comment.
+fn first_damage(text: &str) -> Option<(usize, usize)> {
+    (1..).zip(text.lines()).find_map(|(number, line)| {
+        let (before, _) = line.split_once(char::REPLACEMENT_CHARACTER)?;
+        let is_unquoted = |at: usize| ['"', '\''].iter().all(|quote| before[..at].matches(*quote).count() % 2 == 0);
+        let has_note = before.rfind(" #").is_some_and(is_unquoted);
+        let is_comment = has_note || before.trim_start().starts_with(['#', '!', ';']);
+        (!is_comment).then(|| (number, before.chars().count() + 1))
+    })
+}
+
+/// The bytes without the byte order mark of UTF-8, for requests and stored values, which have no other encoding.
+#[must_use]
+pub fn without_mark(bytes: &[u8]) -> &[u8] {
+    bytes.strip_prefix("\u{FEFF}".as_bytes()).unwrap_or(bytes)
 }
 
 /// What word processors and web pages put in the place of plain signs, with the plain sign.
@@ -117,8 +104,6 @@ mod tests {
             text.replace('\n', "\r").into_bytes(),
             marked(&[0xFF, 0xFE], units(u16::to_le_bytes)),
             marked(&[0xFE, 0xFF], units(u16::to_be_bytes)),
-            units(u16::to_le_bytes),
-            units(u16::to_be_bytes),
         ];
         for bytes in saved {
             assert_eq!(decode(&bytes).as_deref(), Ok(text), "{bytes:?}");
@@ -131,6 +116,16 @@ mod tests {
         assert!(!decode(b"password = hidden\xE9\n").unwrap_err().contains("hidden"));
         assert_eq!(decode(b"# caf\xE9\na = 1 # \xE9\n").unwrap().lines().count(), 2);
         assert!(decode(b"\x7FELF\x02\x01\x00\x00\x00").unwrap_err().contains("not a text file"));
-        assert!(decode(b"\xFF\xFEa\x00b").unwrap_err().contains("UTF-16"));
+        assert!(decode(b"\xFF\xFEa\x00\n\x00b").unwrap_err().contains("line 2: invalid UTF-16LE in column 1"));
+        assert!(decode(b"a = 1\rb = \xE9").unwrap_err().contains("line 2: invalid UTF-8"));
+        assert!(decode(b"a = \"b #\xE9\"").unwrap_err().contains("line 1: invalid UTF-8"));
+    }
+
+    #[test]
+    fn utf_16_without_a_mark_is_not_guessed() {
+        assert_eq!(
+            decode(b"a\0=\0\xE9\0").unwrap_err(),
+            "line 1 contains a zero byte: this is not a text file in UTF-8"
+        );
     }
 }

@@ -14,7 +14,7 @@ const QUOTED_CHARACTERS: usize = 140;
 
 /// The text without a byte order mark and without the spaces around it.
 pub(crate) fn trim(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii()
+    settings::text::without_mark(bytes).trim_ascii()
 }
 
 /// Reads a whole value, which must be an object.

@@ -69,7 +69,10 @@ fn only_the_named_source_is_used() {
         assert_says(&client.store("").list().unwrap_err(), &format!("{unset} is missing"));
     }
     let missing = format!("file:{}/missing", folder.path().display());
-    assert_says(&server.client(&missing, &all).store("").list().unwrap_err(), "/missing: No such file");
+    assert_says(
+        &server.client(&missing, &all).store("").list().unwrap_err(),
+        "/missing: cannot read the file: No such file",
+    );
     assert_eq!(server.requests().len(), 0);
     let refused = server.client("web-identity", &[&all[..], &[("AWS_ROLE_ARN", "refused")]].concat());
     assert_says(&refused.store("").list().unwrap_err(), "backup.s3_credentials: HTTP 403 Forbidden: AccessDenied");

@@ -97,6 +97,11 @@ pub(super) fn read(key: &str, file: &Path) -> Result<Vec<String>, String> {
 }
 
 fn parse(text: &str) -> Result<Vec<String>, String> {
+    // The decoder passes a damaged character in a line that looks like a comment, but this file has no comments.
+    if let Some(line) = text.lines().position(|line| line.contains(char::REPLACEMENT_CHARACTER)) {
+        return Err(format!("line {} has a damaged character. Save the file as UTF-8", line + 1));
+    }
+
     let lines: Vec<&str> = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()).collect();
     if !(1..=PASSWORDS_MAX).contains(&lines.len()) || lines.iter().any(|line| line.len() > PASSWORD_BYTES_MAX) {
         return Err(format!(
@@ -119,6 +124,12 @@ fn parse(text: &str) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_damaged_password_is_refused_although_it_looks_like_a_comment() {
+        let text = settings::text::decode(b"first\n!caf\xE9\n").unwrap();
+        assert_eq!(parse(&text).unwrap_err(), "line 2 has a damaged character. Save the file as UTF-8");
+    }
 
     #[test]
     fn a_note_is_never_a_password_beside_another_one() {

@@ -115,9 +115,8 @@ fn excerpt(text: &str) -> String {
 
 /// Reads an instance, in time linear in the size of the body. Absent fields have Eureka's defaults.
 pub(crate) fn read_instance(format: Format, body: &[u8], limits: Limits) -> Result<Instance, Error> {
-    let text = str::from_utf8(body)
+    let text = str::from_utf8(settings::text::without_mark(body))
         .map_err(|error| Error::Syntax(format!("invalid UTF-8 at byte {}", error.valid_up_to())))?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut draft = fields::Draft::new(format, limits);
     match format {
         Format::Json => json::read(text, &mut draft)?,

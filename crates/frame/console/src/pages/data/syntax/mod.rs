@@ -107,8 +107,8 @@ impl Syntax {
         if value.len() > BYTES_MAX {
             return unchecked();
         }
+        let value = settings::text::without_mark(value);
         let text = str::from_utf8(value).map_err(|error| Finding::at(value, error.valid_up_to(), Fault::NotUtf8))?;
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         if matches!(self, Syntax::Yaml | Syntax::Properties) {
             check_indentation(text)?;
         }

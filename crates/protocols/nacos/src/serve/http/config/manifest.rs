@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
+use settings::text::without_mark;
 
 use super::archive::Entry;
 use crate::error::Cause;
@@ -122,7 +123,8 @@ pub(super) fn from_entries(entries: Vec<Entry>, limit: usize) -> Result<Contents
             None => contents.unrecognized.push(name),
         }
     }
-    let mut take = |name: &str| files.remove(name).map(|content| text(name, content)).transpose();
+    let mut take =
+        |name: &str| files.remove(name).map(|content| text(name, without_mark(&content).to_vec())).transpose();
     let metadata = take(METADATA)?;
     let old_metadata = take(OLD_METADATA)?;
     let listed = match metadata {
@@ -206,7 +208,7 @@ fn list_by_names<'a>(names: impl Iterator<Item = &'a String>, old_metadata: &str
 
 /// Parses a mapping that holds a list of flat mappings. Deeper nesting and aliases are refused.
 fn parse_metadata(text: &str, limit: usize) -> Result<Vec<Item>, Cause> {
-    let mut parser = Parser::new_from_str(text.trim_start_matches('\u{feff}'));
+    let mut parser = Parser::new_from_str(text);
     let mut items = Vec::<Item>::new();
     let mut depth = 0;
     let mut key = None::<String>;
