@@ -6,6 +6,7 @@ mod healing;
 mod init_again;
 mod kit;
 mod kubernetes;
+mod old_folders;
 mod preflight;
 mod serving;
 mod slips;
