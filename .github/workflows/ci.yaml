@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The test of upgrades builds older commits.
+          # The test of upgrades builds an older commit.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/installers

@@ -89,12 +89,10 @@ pub(crate) fn clients(root: &Path, names: &[OsString]) -> anyhow::Result<ExitCod
     run(root, run_it.env("CONCLAVE_LIBRDKAFKA", pinned::librdkafka(root)?).args(names))
 }
 
-/// `cargo xtask upgrade`: members of each of these commits are replaced by those of this tree.
-pub(crate) fn upgrade(root: &Path, commits: &[String], arguments: &[OsString]) -> anyhow::Result<ExitCode> {
-    for commit in commits {
-        let old = old_server::built(root, commit, "dev")?;
-        must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).args(arguments).current_dir(root))?;
-    }
+/// `cargo xtask upgrade`: members of this commit are replaced by those of this tree.
+pub(crate) fn upgrade(root: &Path, commit: &str, arguments: &[OsString]) -> anyhow::Result<ExitCode> {
+    let old = old_server::built(root, commit, "dev")?;
+    must_succeed(built(root, "upgrade")?.env("CONCLAVE_OLD_BINARY", old).args(arguments).current_dir(root))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -131,11 +131,11 @@ enum Command {
     /// Build what users install, below `target/package`
     #[command(subcommand)]
     Package(package::Package),
-    /// Replace the members of a running cluster one by one: from each supported version to this tree, and back
+    /// Replace the members of a running cluster one by one: from the previous release to this tree, and back
     Upgrade {
-        /// The older versions
-        #[arg(default_values = old_server::SUPPORTED)]
-        commits: Vec<String>,
+        /// The older version
+        #[arg(default_value = old_server::PREVIOUS)]
+        commit: String,
         /// Arguments of the upgrade
         #[arg(last = true)]
         arguments: Vec<OsString>,
@@ -243,7 +243,7 @@ fn main() -> ExitCode {
         Command::Editor => editor::run(&root()),
         Command::Example => example::run(&root()),
         Command::Package(package) => package::run(&root(), &package),
-        Command::Upgrade { commits, arguments } => long::upgrade(&root(), &commits, &arguments),
+        Command::Upgrade { commit, arguments } => long::upgrade(&root(), &commit, &arguments),
         Command::Kubernetes { lists: Some(count), .. } => {
             long::trial(&root(), "kubernetes", &["--lists".into(), count.to_string().into()])
         }

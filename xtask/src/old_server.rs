@@ -9,8 +9,8 @@ use anyhow::Context as _;
 use crate::long::must_succeed;
 use crate::{cargo, git, package, pinned};
 
-/// The versions whose members are replaced without downtime, the newest first.
-pub(crate) const SUPPORTED: [&str; 5] = ["1f8c53f7", "d1fb5d7d", "d22321b", "82c7595", "00e08fa"];
+/// The oldest commit whose members work beside those of this tree. Tests open the data of earlier ones without their programs.
+pub(crate) const PREVIOUS: &str = "f4b347c1";
 
 /// The path of a commit's server. It is built with today's settings of the profile, so that a comparison measures only the code.
 pub(crate) fn built(root: &Path, commit: &str, profile: &str) -> anyhow::Result<PathBuf> {

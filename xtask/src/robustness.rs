@@ -18,9 +18,6 @@ use crate::pinned::{self, Tool};
 use crate::screen::say;
 use crate::{cargo, long, old_server, seed};
 
-/// The commit of the older members in mixed rounds.
-pub(crate) const OLD_COMMIT: &str = "f4b347c1";
-
 /// Rounds whose validation must fail. They pass if it does.
 const CONTROLS: [&str; 3] = ["tamper", "roll-back", "gaps"];
 
@@ -120,7 +117,7 @@ impl Lab {
         Ok(Lab {
             driver: pinned::folder(root).join("programs/robustness"),
             server,
-            old_server: old_server::built(root, OLD_COMMIT, old_profile)?,
+            old_server: old_server::built(root, old_server::PREVIOUS, old_profile)?,
             search_path: pinned::search_path(root)?,
             folder: root.join("target/robustness"),
         })

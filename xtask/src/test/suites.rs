@@ -4,11 +4,11 @@ use super::Build::{Benchmarks, Full, LongRuns, Model, Openssl, Plain, Protobuf};
 use super::suite::Tier::{Changed, Ci, Long, Quick, Release};
 use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
 use super::suite::{Suite, Tier};
+use crate::old_server::PREVIOUS;
 use crate::pinned::Tool::{
     Chromium, Etcd, Eureka, GoClients, GoWorkers, Haproxy, Helm, Kafka, Kerberos, OldServer, Postgresql, Python, Redis,
     Robustness, RocketMq, SeaweedFs, TutorialClients, TutorialService, Utilities, ZooKeeper,
 };
-use crate::robustness;
 
 /// The programs with which commands install their servers and clients.
 const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mvn", "npm", "python3"];
@@ -105,8 +105,7 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/core/log/tests/integration/salvage/",
         ]),
     ),
-    short_run(Ci, "upgrade-short", "upgrade d1fb5d7d -- --writes 10 --longest-write 180 --ttl 30")
-        .tools(&[OldServer("d1fb5d7d")]),
+    short_run(Ci, "upgrade-short", "upgrade -- --writes 10 --longest-write 180 --ttl 30").tools(&[OldServer(PREVIOUS)]),
     Suite::new(Ci, "lint", Command("lint")).programs(INSTALLERS),
     Suite::new(Ci, "simulation-10", Simulation(10)),
     Suite::new(
@@ -344,7 +343,7 @@ pub(crate) static SUITES: &[Suite] = &[
     packaged("release-systems", "systems coredns tree_cache celery").alone(),
     packaged("release-fault-guards", "faults --guards").with_root().alone(),
     packaged("release-robustness", "robustness --rounds 21")
-        .tools(&[Robustness, OldServer(robustness::OLD_COMMIT)])
+        .tools(&[Robustness, OldServer(PREVIOUS)])
         .with_root()
         .alone(),
     packaged("release-operations", "operations --guards").programs(OPERATIONS).with_root().alone(),

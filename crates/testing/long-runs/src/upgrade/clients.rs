@@ -38,7 +38,7 @@ pub(super) struct Clients {
     load: Load,
     crowd: ClientGroup,
     watched: Watched,
-    protocols: Option<Protocols>,
+    protocols: Protocols,
 }
 
 impl Clients {
@@ -59,18 +59,13 @@ impl Clients {
         let lost = self.crowd.lost();
         ensure!(lost == 0, "{lost} sessions ended while their clients lived");
         self.load.advance(further).await?;
-        self.protocols.as_mut().map_or(Ok(()), Protocols::advance)
-    }
-
-    /// Checks what holds while a member runs the old version.
-    pub(super) fn check_mixed(&self) -> anyhow::Result<()> {
-        self.protocols.as_ref().map_or(Ok(()), Protocols::check_mixed)
+        self.protocols.advance()
     }
 
     /// Ends all clients and checks that none lost anything. `limit` is the longest time without an answer for a client that writes
     /// through one member, and moves on to the next when it is lost.
     pub(super) async fn end(self, ensemble: &Ensemble, limit: Duration) -> anyhow::Result<()> {
-        self.protocols.map_or(Ok(()), Protocols::end)?;
+        self.protocols.end()?;
         let left = Observer::new(&zookeeper(ensemble))?.children(FOLDER)?.len();
         ensure!(left == SESSIONS, "{left} of {SESSIONS} ephemeral nodes are left");
         let _silent = self.crowd.stop()?;

@@ -44,7 +44,6 @@ pub(crate) async fn main() -> anyhow::Result<()> {
     members.replace("m2", Version::New)?;
     members.finish_too_early()?;
     clients.advance(writes).await?;
-    clients.check_mixed()?;
 
     // m1 leads: a member of the new version sends a snapshot to one of the old version.
     members.replace_by_snapshot("m2", Version::Old, "m1").await?;

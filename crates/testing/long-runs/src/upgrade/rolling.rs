@@ -36,7 +36,7 @@ pub(super) struct Rolling {
     new: PathBuf,
     versions: BTreeMap<String, Version>,
     /// The newest peer protocol of the old version.
-    old_protocol: Option<u64>,
+    old_protocol: u64,
     /// Whether both versions have the same peer protocol and the same late tables. It is known once they have run together.
     has_one_level: bool,
     /// The configuration files as the old version wrote them.
@@ -46,7 +46,7 @@ pub(super) struct Rolling {
 impl Rolling {
     /// Starts three members of the old version.
     pub(super) fn start(old: PathBuf, new: PathBuf) -> anyhow::Result<Rolling> {
-        // Old versions do not know all the patient keys.
+        // The run judges the longest write, so only the elections are patient.
         let ensemble = Ensemble::start_all(&old, tempfile::tempdir()?, 3, &[&STEADY[..], &SETTINGS].concat())?;
         let versions = ensemble.members().iter().map(|member| (member.name.clone(), Version::Old)).collect();
         let old_protocol = newest_peer_protocol(&ensemble.members()[0])?;
@@ -125,7 +125,7 @@ impl Rolling {
         self.stop_member(name)?;
         let config = &self.ensemble.member(name).config;
         let refused = MemberProcess::serve_as_written(&mut Command::new(&self.old), config);
-        // A version that knows of levels finds the new one in its own log.
+        // It finds the new level in its own log, or hears of it from its peers.
         let is_refusal = |told: &String| told.contains("Upgrade that member") || told.contains("Start a newer version");
         poll(&format!("the refusal of {name}"), || Ok(refused.log()), is_refusal)?;
         drop(refused);
@@ -144,7 +144,6 @@ impl Rolling {
     fn has_one_protocol(&self) -> anyhow::Result<bool> {
         let upgraded = self.ensemble.members().iter().find(|member| self.versions[&member.name] == Version::New);
         let protocol = newest_peer_protocol(upgraded.context("no member runs the new version")?)?;
-        ensure!(protocol.is_some(), "the new version does not report its peer protocol");
         Ok(protocol == self.old_protocol)
     }
 
@@ -213,12 +212,12 @@ impl Rolling {
     }
 }
 
-/// The newest peer protocol that a member supports. The first version does not report it.
-fn newest_peer_protocol(member: &Member) -> anyhow::Result<Option<u64>> {
+/// The newest peer protocol that a member supports.
+fn newest_peer_protocol(member: &Member) -> anyhow::Result<u64> {
     let (_, body) = poll("a started member", || admin::get(&member.admin, "/upgrade"), |(status, _)| *status != 503)?;
-    let report: Value = serde_json::from_str(&body).unwrap_or_default();
+    let report: Value = serde_json::from_str(&body)?;
     let own = report["members"].as_array().and_then(|lines| lines.iter().find(|line| line["name"] == member.name));
-    Ok(own.and_then(|line| line["newest_peer_protocol"].as_u64()))
+    own.and_then(|line| line["newest_peer_protocol"].as_u64()).context("the member reports no peer protocol")
 }
 
 fn files(ensemble: &Ensemble) -> std::io::Result<Vec<String>> {
