@@ -83,7 +83,7 @@ pub(crate) async fn link(
     let answer = order(&source.admin, source.authentication(credentials), LINK_PATH, &LinkOrder { seconds }).await;
     let report: LinkReport = match answer {
         Err(error) if error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND) => {
-            bail!("{} has no console: its console.mode is \"off\", or it runs an older version", source.name)
+            bail!("{} has no console: its console.mode is \"off\"", source.name)
         }
         answer => answer?,
     };

@@ -97,7 +97,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         Task::Verify { file, key } if pipe::is_named(&file) && key.identity.is_none() => {
             let name = pipe::shown(&file);
             let checked = pipe::input(&file).and_then(|source| check_stream(&name, source));
-            let (_, line) = checked.with_context(|| format!("invalid backup {name}"))?;
+            let line = checked.with_context(|| format!("invalid backup {name}"))?;
             terminal::print_line(&line);
             Ok(())
         }
@@ -127,10 +127,10 @@ fn read_stream(source: impl Read) -> anyhow::Result<Backup> {
 }
 
 /// Checks a stream without building its state: in a container, this command shares the member's limit on memory.
-/// Returns the last entry, and a line about the backup with this name.
-fn check_stream(name: &str, source: impl Read) -> anyhow::Result<(u64, String)> {
+/// Returns a line about the backup with this name.
+fn check_stream(name: &str, source: impl Read) -> anyhow::Result<String> {
     let (index, term) = backup::check_backup_from(&mut with_known_format(source)?)?;
-    Ok((index, format!("{name}: OK, entry {index} of term {term}")))
+    Ok(format!("{name}: OK, entry {index} of term {term}"))
 }
 
 /// The whole stream, unless its head shows another format.

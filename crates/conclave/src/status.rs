@@ -7,15 +7,13 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use admin::client::Credentials;
-use admin::client::{HttpError, get_json_slow};
+use admin::client::{Credentials, get_json_slow};
 use admin::overview::{self, Answer, OpenProblem, Overview, ProtocolRow};
 use admin::source::Source;
 use admin::{QUOTA_PROBLEMS, SizesReport, ViewReport};
 use anyhow::bail;
 use frontend::view::Problem;
 use frontend::view::browser::Size;
-use hyper::StatusCode;
 use plumbing::human::size;
 use tokio::time::error::Elapsed;
 
@@ -105,11 +103,7 @@ async fn ask_all(sources: Vec<Source>, credentials: Option<&Credentials>) -> any
 async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
     let mut report = source.status().await.map_err(|error| format!("{error:#}"));
     let view = match &report {
-        Ok(_) => view(&source, credentials.as_ref()).await.map_err(|error| {
-            let is_missing =
-                error.downcast_ref::<HttpError>().is_some_and(|error| error.status == StatusCode::NOT_FOUND);
-            if is_missing { "an older version, without summaries".to_owned() } else { format!("{error:#}") }
-        }),
+        Ok(_) => view(&source, credentials.as_ref()).await.map_err(|error| format!("{error:#}")),
         Err(reason) => Err(reason.clone()),
     };
     let is_logged_in = credentials.is_some()
@@ -118,7 +112,6 @@ async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
         && is_logged_in
     {
         let page = get_json_slow(&source.admin, source.authentication(credentials.as_ref()), "/accounts/checksums");
-        // An older version lacks the page.
         let passwords: BTreeMap<String, String> = page.await.unwrap_or_default();
         host.account_checksums.extend(passwords);
     }
@@ -128,7 +121,7 @@ async fn ask(mut source: Source, credentials: Option<Credentials>) -> Answer {
     Answer { source, report, view }
 }
 
-/// `None` for a monitor, and for a member of an older version.
+/// `None` for a monitor.
 async fn settings(source: &Source, credentials: Option<&Credentials>) -> Option<BTreeMap<String, String>> {
     let page = get_json_slow(&source.admin, source.authentication(credentials), "/settings").await;
     page.ok().filter(|settings: &BTreeMap<String, String>| !settings.is_empty())

@@ -194,10 +194,7 @@ fn passing_problem(error: anyhow::Error, request: &Request, source: &Source) -> 
         }
         StatusCode::PAYLOAD_TOO_LARGE => bail!(TooLarge(reason)),
         StatusCode::NOT_FOUND if reason.is_empty() => {
-            bail!(
-                "{} cannot serve `conclave data`: its console.mode is \"off\", or it runs an older version",
-                source.name
-            )
+            bail!("{} cannot serve `conclave data`: its console.mode is \"off\"", source.name)
         }
         _ => bail!(reason),
     }

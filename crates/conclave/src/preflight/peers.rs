@@ -66,7 +66,6 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
             .filter(|_| report.can_read)
             .and_then(|members| judge_membership(&configuration, &members, has_data(&configuration.data_folder()))),
     );
-    // The first version has no such page, and needs no newer one.
     findings.push(upgrade.ok().and_then(|upgrade| {
         judge_level(configuration.node_options().of_member(false).peer_version, upgrade.peer_protocol)
     }));

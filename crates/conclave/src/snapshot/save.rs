@@ -1,5 +1,5 @@
-//! `conclave snapshot save`: chooses a member, fetches its backup, and keeps it only if it has all acknowledged writes. Members of
-//! older versions send whatever they have applied, so this does not rely on their refusal. Knows nothing of what stands in a backup.
+//! `conclave snapshot save`: chooses a member, fetches its backup, and keeps it only if it is whole. The member refuses unless it has
+//! all acknowledged writes. Knows nothing of what stands in a backup.
 
 use std::cmp::Reverse;
 use std::fs::File;
@@ -44,8 +44,6 @@ impl Candidate {
 struct Saving<'a> {
     credentials: Option<Credentials>,
     stale: bool,
-    /// The newest entry that a member with a quorum knew to be committed when the command began.
-    acknowledged: u64,
     /// Holds the backup until it is checked.
     file: &'a File,
     /// The name of that file in errors.
@@ -129,10 +127,7 @@ async fn fetch(
     target: Option<&Path>,
 ) -> anyhow::Result<Saved> {
     let candidates = candidates(cluster.find_own_first().await?).await?;
-    let with_quorum = candidates.iter().filter(|candidate| candidate.has_quorum());
-    let acknowledged =
-        with_quorum.filter_map(|candidate| Some(candidate.report.as_ref()?.commit)).max().unwrap_or_default();
-    let saving = Saving { credentials: cluster.credentials()?, stale, acknowledged, file, shown, target };
+    let saving = Saving { credentials: cluster.credentials()?, stale, file, shown, target };
     saving.ask_each(&candidates).await
 }
 
@@ -195,33 +190,15 @@ impl Saving<'_> {
 
     async fn ask_one(&self, candidate: &Candidate) -> anyhow::Result<Saved> {
         let Source { admin, name, .. } = &candidate.source;
-        let mut body = self.open(&candidate.source).await?;
-        let mut acknowledged = self.acknowledged;
-        if !self.stale && !candidate.has_quorum() {
-            // Either a leader was elected meanwhile, or the member has an older version.
-            drop(body);
-            let report: Report = admin::client::get_json_slow(admin, None, "/status").await?;
-            ensure!(
-                report.can_read,
-                "{name} has no quorum, so its data may lack acknowledged writes. Start the other members. If they are lost, use \
-                 `conclave member recover-majority`"
-            );
-            acknowledged = acknowledged.max(report.commit);
-            body = self.open(&candidate.source).await?;
-        }
+        let body = self.open(&candidate.source).await?;
         let bytes = self.write(admin, body).await?;
         let invalid = || format!("invalid backup from {name}");
-        let (index, description, warnings) = if let Some(target) = self.target {
+        let (description, warnings) = if let Some(target) = self.target {
             let backup = read_stream(self.file).with_context(invalid)?;
-            (backup.taken_at.0, describe(&target.display().to_string(), &backup), warnings(target, &backup))
+            (describe(&target.display().to_string(), &backup), warnings(target, &backup))
         } else {
-            let (index, description) = check_stream("(standard output)", self.file).with_context(invalid)?;
-            (index, description, String::new())
+            (check_stream("(standard output)", self.file).with_context(invalid)?, String::new())
         };
-        ensure!(
-            index >= acknowledged,
-            "{name} is behind: its backup ends at entry {index}, the cluster at {acknowledged}"
-        );
         Ok(Saved { member: name.clone(), description, warnings, bytes })
     }
 

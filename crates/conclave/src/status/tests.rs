@@ -6,13 +6,13 @@ use serde_json::json;
 
 use super::*;
 
-/// The status of a member of the first version. m2 leads, and the members in `connected` reach each other.
+/// The status of a member. m2 leads, and the members in `connected` reach each other.
 pub(crate) fn report(id: u64, connected: &[u64]) -> Report {
     let has_quorum = connected.len() > 1;
     let member = |other: u64| {
         json!({
             "id": other, "name": format!("m{other}"), "peer": "", "voter": true, "connected": connected.contains(&other),
-            "client": { "admin": format!("h{other}:7281"), "etcd": "" },
+            "client": { "admin": format!("h{other}:7281"), "etcd": "" }, "priority": 0, "disk_full": false,
         })
     };
     let report = json!({
@@ -20,7 +20,8 @@ pub(crate) fn report(id: u64, connected: &[u64]) -> Report {
         "role": if has_quorum && id == 2 { "leader" } else { "follower" }, "leader": has_quorum.then_some("m2"),
         "can_read": has_quorum, "can_commit": has_quorum, "commit": 7 + id.min(2), "applied": 7 + id.min(2), "revision": 4,
         "compacted": 0, "hash": "", "hash_at": 0, "state_bytes": 1536, "quota_soft_bytes": 8000, "quota_hard_bytes": 9000,
-        "members": [member(1), member(2), member(3)], "changes": [],
+        "members": [member(1), member(2), member(3)], "changes": [], "diverged": false, "findings": [], "transfers": [],
+        "scrub": admin::ScrubReport::default(), "protocol_bytes": {}, "protocol_history_bytes": {}, "protocol_quota_bytes": {},
     });
     serde_json::from_value(report).unwrap()
 }
@@ -30,8 +31,8 @@ fn silent(id: u64) -> Answer {
     Answer { source, report: Err("refused".to_owned()), view: Err("refused".to_owned()) }
 }
 
-fn older(id: u64, connected: &[u64]) -> Answer {
-    Answer { report: Ok(report(id, connected)), view: Err("older".to_owned()), ..silent(id) }
+fn without_view(id: u64, connected: &[u64]) -> Answer {
+    Answer { report: Ok(report(id, connected)), view: Err("no view".to_owned()), ..silent(id) }
 }
 
 /// A member that has a protocol which this program does not know.
@@ -42,7 +43,7 @@ fn answer(id: u64, connected: &[u64], summary: Summary) -> Answer {
     let problems = member_problems(&report(id, connected));
     Answer {
         view: Ok(ViewReport { member: format!("m{id}"), problems, protocols: vec![protocol], ports: Vec::new() }),
-        ..older(id, connected)
+        ..without_view(id, connected)
     }
 }
 
@@ -82,13 +83,13 @@ other     3            -     -        all things 4
 }
 
 #[test]
-fn members_of_an_older_version_show_their_own_problems() {
+fn members_whose_view_fails_show_their_own_problems() {
     let all = [1, 2, 3];
-    let mixed = screen(&[answer(1, &all, Summary::default().figure("things", 2)), older(2, &all), silent(3)]);
-    for part in ["m2 leads", "1 voter may fail", "\nm2: older\n", "things 2\n", "does not answer: 1 (m3)"] {
+    let mixed = screen(&[answer(1, &all, Summary::default().figure("things", 2)), without_view(2, &all), silent(3)]);
+    for part in ["m2 leads", "1 voter may fail", "\nm2: no view\n", "things 2\n", "does not answer: 1 (m3)"] {
         assert!(mixed.contains(part), "{part:?} is missing in\n{mixed}");
     }
-    let cut_off = screen(&[older(1, &[1]), older(2, &[2]), silent(3)]);
+    let cut_off = screen(&[without_view(1, &[1]), without_view(2, &[2]), silent(3)]);
     for part in [
         "no quorum for writes in term 5. The figures are from m2",
         "members that cannot commit writes: 2, on m1, m2",
@@ -100,35 +101,22 @@ fn members_of_an_older_version_show_their_own_problems() {
 }
 
 #[test]
-fn mixed_versions_are_shown_once_while_an_older_member_leads() {
-    let all = [1, 2, 3];
-    let newer = |id| {
-        let mut newer = answer(id, &all, Summary::default());
-        let mixed = Problem::warning(admin::MIXED_VERSIONS, "versions", "Upgrade.").with_count(2);
-        newer.view.as_mut().unwrap().problems.push(mixed);
-        newer
-    };
-    let shown = screen(&[newer(1), older(2, &all), newer(3)]);
-    assert!(shown.contains("may fail.\n\nwarning   versions: 2\n          Upgrade.\n\nMEMBER"), "{shown}");
-}
-
-#[test]
 fn members_of_two_ensembles_are_refused() {
-    assert!(overview::check_one_ensemble(&[older(1, &[1]), older(2, &[2]), silent(3)]).is_ok());
+    assert!(overview::check_one_ensemble(&[without_view(1, &[1]), without_view(2, &[2]), silent(3)]).is_ok());
     let stranger = Answer { report: Ok(Report { ensemble: "other".to_owned(), ..report(2, &[2]) }), ..silent(2) };
-    let error = overview::check_one_ensemble(&[older(1, &[1]), stranger]).unwrap_err().to_string();
+    let error = overview::check_one_ensemble(&[without_view(1, &[1]), stranger]).unwrap_err().to_string();
     assert!(error.contains(r#"{"e", "other"}"#), "{error}");
 }
 
 #[test]
 fn members_that_the_configuration_file_lacks_are_asked_too() {
-    let names = overview::unasked(&[older(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
+    let names = overview::unasked(&[without_view(1, &[1, 2]), silent(3)]).into_iter().map(|source| source.name);
     assert_eq!(names.collect::<Vec<_>>(), ["m2"]);
 }
 
 #[test]
 fn a_stalled_voter_does_not_count_and_a_link_between_followers_is_named() {
-    let mut answers = [older(1, &[1, 2]), older(2, &[1, 2, 3]), older(3, &[2, 3])];
+    let mut answers = [without_view(1, &[1, 2]), without_view(2, &[1, 2, 3]), without_view(3, &[2, 3])];
     let finding = admin::FindingReport { kind: "stalled_disks".into(), member: "m3".into(), subject: "m3".into() };
     for answer in &mut answers[1..] {
         answer.report.as_mut().unwrap().findings.push(finding.clone());
@@ -159,7 +147,7 @@ fn the_screen_shows_what_holds_memory_and_disk() {
     };
     let mut report = Report { memory: Some(memory), disk: Some(disk), ..report(2, &[1, 2]) };
     report.protocol_history_bytes.insert("etcd".to_owned(), 7);
-    let shown = screen(&[older(1, &[1, 2]), Answer { report: Ok(report), ..silent(2) }]);
+    let shown = screen(&[without_view(1, &[1, 2]), Answer { report: Ok(report), ..silent(2) }]);
     let expected = "
 MEMORY  RESIDENT  LIMIT  DATA     HISTORY  LOG  CLIENTS
 m2      5 MiB     -      1.5 KiB  7 B      8 B  9 B
@@ -175,13 +163,13 @@ fn a_member_tells_its_own_zone_and_the_others_tell_that_of_a_silent_one() {
     let telling = |id, zones: &[(&str, &str)]| {
         let zones = zones.iter().map(|(name, zone)| ((*name).to_owned(), (*zone).to_owned())).collect();
         let host = Some(admin::HostReport { zones, ..admin::HostReport::default() });
-        Answer { report: Ok(Report { host, ..report(id, &[1, 2]) }), ..older(id, &[1, 2]) }
+        Answer { report: Ok(Report { host, ..report(id, &[1, 2]) }), ..without_view(id, &[1, 2]) }
     };
     let leader = telling(2, &[("m1", "outdated"), ("m2", "b"), ("m3", "a\x1b")]);
     let shown = screen(&[telling(1, &[("m1", "b")]), leader.clone(), silent(3)]);
     assert!(shown.contains("zones whose loss takes the quorum: 1 (b: 2 of 3 voters)"), "{shown}");
     assert!(shown.contains("MEMBER  ZONE") && shown.contains("m3      a") && !shown.contains('\x1b'), "{shown}");
-    assert!(!screen(&[older(1, &[1, 2]), leader, silent(3)]).contains("takes the quorum"));
+    assert!(!screen(&[without_view(1, &[1, 2]), leader, silent(3)]).contains("takes the quorum"));
 }
 
 #[test]
@@ -193,9 +181,9 @@ fn accounts_and_cas_that_differ_are_a_problem_and_own_certificates_are_not() {
             certificate_fingerprints: fingerprints.map(|(key, value)| (key.to_owned(), value)).into(),
             ..admin::HostReport::default()
         });
-        Answer { report: Ok(Report { host, ..report(id, &[1, 2, 3]) }), ..older(id, &[1, 2, 3]) }
+        Answer { report: Ok(Report { host, ..report(id, &[1, 2, 3]) }), ..without_view(id, &[1, 2, 3]) }
     };
-    let equal = screen(&[member(1, "A", "X"), member(2, "A", "X"), older(3, &[1, 2, 3])]);
+    let equal = screen(&[member(1, "A", "X"), member(2, "A", "X"), without_view(3, &[1, 2, 3])]);
     assert!(equal.contains("1970-01-01  m1, m2\n") && equal.contains("No open problems"), "{equal}");
     let shown = screen(&[member(1, "A", "Y"), member(2, "A", "X"), member(3, "B", "X")]);
     assert!(shown.contains("2 (admin.operators_file: m1 = m2 ≠ m3, tls.client_authorities: m1 ≠ m2 = m3)"), "{shown}");
@@ -207,12 +195,12 @@ fn settings_are_compared_between_the_members_of_one_version() {
         let setting_checksums = Some(keys.iter().map(|key| ((*key).to_owned(), "A".to_owned())).collect());
         let host = Some(admin::HostReport { setting_checksums, ..admin::HostReport::default() });
         let report = Ok(Report { host, version: version.to_owned(), ..report(id, &[1, 2, 3]) });
-        Answer { report, ..older(id, &[1, 2, 3]) }
+        Answer { report, ..without_view(id, &[1, 2, 3]) }
     };
     let with_third = |third| screen(&[member(1, "0.1.0", &["a.key"]), member(2, "0.1.0", &["a.key"]), third]);
     let shown = with_third(member(3, "0.1.0", &[]));
     assert!(shown.contains("settings that differ between members: 1 (a.key: m1 = m2 ≠ m3)"), "{shown}");
-    for third in [member(3, "0.1.0", &["a.key"]), member(3, "0.2.0", &["b.key"]), older(3, &[1, 2, 3])] {
+    for third in [member(3, "0.1.0", &["a.key"]), member(3, "0.2.0", &["b.key"]), without_view(3, &[1, 2, 3])] {
         let shown = with_third(third);
         assert!(shown.contains("No open problems"), "{shown}");
     }

@@ -90,7 +90,7 @@ fn certificate(row: &CertificateRow) -> [String; 4] {
     [row.key.clone(), fingerprint, time_format::date(row.end_unix_milliseconds), row.members.join(", ")]
 }
 
-/// The holders of memory and disk. Members of an older version do not tell them.
+/// The holders of memory and disk.
 fn footprint(members: &[MemberRow], style: Style) -> String {
     let memory = |row: &MemberRow| {
         let used = row.memory?;

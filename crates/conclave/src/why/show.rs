@@ -39,7 +39,7 @@ pub(super) fn page(answer: &[String], moments: &[EventGroup], last: usize, style
         let time = style.paint(Paint::Faint, &time_of_day(entry.unix_milliseconds));
         let kind = format!("{:<kinds$}", entry.kind);
         let kind = paint_of(entry.kind).map_or_else(|| kind.clone(), |paint| style.paint(paint, &kind));
-        // The election logs of older members hold names that clients chose.
+        // An election log can hold names that clients chose.
         text += &format!("  {time}  {:<width$}  {kind}  {}\n", members(moment), printable(&entry.text));
         if let Some(conditions) = conditions_in_words(&entry.facts).filter(|_| shows_conditions(entry.kind)) {
             let indent = " ".repeat("  00:00:00.000  ".len() + width + 2 + kinds + 2);

@@ -116,7 +116,7 @@ async fn ask_all(members: Vec<Source>, path: String, credentials: Option<Credent
                 responses.push(response);
             }
             (_, Err(error)) => match error.downcast_ref::<HttpError>() {
-                // An older member also answers 404 for a newer form, and from an outdated state.
+                // A member that does not serve the protocol answers 404 too, but lists no forms.
                 Some(HttpError { status: StatusCode::NOT_FOUND, reason, .. })
                     if deadline.is_none() && reason.lines().any(|line| line == FORMS_HEADING) =>
                 {
@@ -214,16 +214,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_newer_member_decides_that_a_subject_is_unknown() {
-        let older = member(StatusCode::NOT_FOUND, "unknown Kafka partition broker/1\n").await;
-        let explaining = member(StatusCode::OK, r#"{"answer":["Broker 1 is fenced."],"events":[]}"#).await;
-        let newer = member(StatusCode::NOT_FOUND, "unknown Kafka broker 1\nValid subjects:\n  kafka/broker/ID\n").await;
+    async fn only_a_member_that_serves_the_protocol_decides_that_a_subject_is_unknown() {
+        let explanation =
+            r#"{"answer":["Broker 1 is fenced."],"events":[],"decisions":[],"is_current":true,"index":1}"#;
+        let explaining = member(StatusCode::OK, explanation).await;
+        let without_kafka = member(StatusCode::NOT_FOUND, "").await;
+        let serving =
+            member(StatusCode::NOT_FOUND, "unknown Kafka broker 1\nValid subjects:\n  kafka/broker/ID\n").await;
         let ask = |members: Vec<Source>| ask_all(members, "/kafka/why?of=broker%2F1".to_owned(), None, Duration::ZERO);
-        assert!(matches!(ask(vec![older.clone(), explaining]).await, Reply::Explained(_)));
-        let unknown = ask(vec![older.clone(), newer]).await;
+
+        assert!(matches!(ask(vec![without_kafka.clone(), explaining]).await, Reply::Explained(_)));
+        let unknown = ask(vec![without_kafka.clone(), serving]).await;
         assert!(matches!(unknown, Reply::Unknown(error) if error == "unknown Kafka broker 1"));
-        let failed = ask(vec![older]).await;
-        assert!(matches!(failed, Reply::Failed(errors) if errors[0].ends_with("unknown Kafka partition broker/1")));
+        assert!(matches!(ask(vec![without_kafka]).await, Reply::Failed(errors) if errors.len() == 1));
     }
 
     #[test]

@@ -80,7 +80,7 @@ pub struct HostReport {
     pub certificate_refusal: Option<String>,
     /// A checksum of each file of accounts, by its configuration key. It covers the names and their numbers of passwords.
     pub account_checksums: BTreeMap<String, String>,
-    /// A checksum of each of [`Settings::shared`]. `None`: the member is of an older version, or has only just started.
+    /// A checksum of each of [`Settings::shared`]. `None`: the member has only just started.
     pub setting_checksums: Option<BTreeMap<String, String>>,
     /// The zones that the member's configuration names, by member.
     pub zones: BTreeMap<String, String>,

@@ -143,9 +143,6 @@ async fn ask(address: &str, asked: &Asked, credentials: Option<&Credentials>) ->
     let answer = timeout(ANSWER_TIMEOUT, order(address, authentication, "/members/join", asked)).await;
     let answer = answer.map_err(|_| format!("{address}: timed out after {ANSWER_TIMEOUT:?}"))?;
     answer.map_err(|error| match error.downcast_ref::<HttpError>().map(|error| error.status) {
-        Some(StatusCode::NOT_FOUND) => {
-            format!("{address} runs an older version: upgrade it, or use `conclave member add`")
-        }
         Some(StatusCode::FORBIDDEN) if credentials.is_none() => {
             format!("{address} requires the role operator: set peers.tls_certificate, or CONCLAVE_CREDENTIALS")
         }

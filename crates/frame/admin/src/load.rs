@@ -22,7 +22,6 @@ pub struct LoadReport {
     /// `quota.hard_bytes`.
     pub quota_hard_bytes: u64,
     /// Bytes that this quota adds for each row.
-    #[serde(default)]
     pub quota_row_bytes: u64,
     /// Bytes that each protocol may hold although the quota is full.
     pub quota_reserve_bytes: u64,

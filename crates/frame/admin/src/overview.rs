@@ -14,10 +14,7 @@ use serde::Serialize;
 use crate::findings::{FindingReport, STALLS_OF_LINKS};
 use crate::source::{Source, of_report};
 use crate::view::NOT_CAUGHT_UP;
-use crate::{
-    ADMIN, MIXED_VERSIONS, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport,
-    member_problems,
-};
+use crate::{ADMIN, MemberReport, MemoryReport, ProtocolReport, ProtocolState, Report, ViewReport, member_problems};
 
 /// The answers of one member.
 #[derive(Clone, Debug)]
@@ -237,7 +234,7 @@ fn members(current: &Report, answers: &[Answer], ranked: &[(&Report, &Answer)]) 
 fn protocols(current: &Report, ranked: &[(&Report, &Answer)], front_ends: &[&FrontEnd]) -> Vec<ProtocolRow> {
     let views = ranked.iter().filter_map(|(_, answer)| answer.view.as_ref().ok());
     let reports: Vec<&ProtocolReport> = views.flat_map(|view| &view.protocols).collect();
-    // Members may have protocols that this program lacks, and older members tell only their addresses.
+    // Members may have protocols that this program lacks, and a member whose view fails tells only its addresses.
     let is_listed = |name: &&str| current.members.iter().any(|member| member.client.contains_key(*name));
     let mut names: Vec<&str> = front_ends.iter().map(|front_end| front_end.name).filter(is_listed).collect();
     for report in &reports {
@@ -287,14 +284,6 @@ fn problems(current: &Report, ranked: &[(&Report, &Answer)], outsiders: &[&Repor
             let is_first = has_summary(protocol) && !summarised.contains(&&protocol.name);
             summarised.extend(is_first.then_some(&protocol.name));
             open.add(Some(&protocol.name), &report.name, &protocol.summary.problems, is_first);
-        }
-    }
-    // The leader is upgraded last, and an older version does not report this problem.
-    if ranked.first().is_some_and(|(_, answer)| answer.view.is_err()) {
-        let newer = ranked.iter().find_map(|(_, answer)| answer.view.as_ref().ok());
-        if let Some(mixed) = newer.and_then(|view| view.problems.iter().find(|problem| problem.kind == MIXED_VERSIONS))
-        {
-            open.add(None, &current.name, std::slice::from_ref(mixed), true);
         }
     }
     // The findings of all members replace those of the most current one.

@@ -18,7 +18,7 @@ pub const MIXED_VERSIONS: &str = "mixed_versions";
 /// The kinds of the problems that a quota is full, and that the soft quota is exceeded.
 pub const QUOTA_PROBLEMS: [&str; 2] = ["quota_full", "soft_quota_exceeded"];
 
-/// The problems in a member's status. `conclave status` finds them with this also for a member of an older version.
+/// The problems in a member's status. `conclave status` finds them with this also for a member whose `/view` fails.
 #[must_use]
 pub fn member_problems(report: &Report) -> Vec<Problem> {
     let own = |problem: Problem, holds: bool| problem.with_count(holds.into()).local();

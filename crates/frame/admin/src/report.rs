@@ -45,47 +45,35 @@ pub struct Report {
     /// Bytes of all data.
     pub state_bytes: u64,
     /// Its rows were found not to be the leader's: it serves nobody until it has got others.
-    #[serde(default)]
     pub diverged: bool,
     /// The acknowledged writes that the cluster may lack, and the next step.
-    #[serde(default)]
     pub data_loss: Option<String>,
     /// The reason why it cannot join the other members, if it knows one.
-    #[serde(default)]
     pub obstacle: Option<String>,
     /// The faults that it sees in itself, and as leader in its followers.
-    #[serde(default)]
     pub findings: Vec<FindingReport>,
     /// Snapshots on their way from and to this member.
-    #[serde(default)]
     pub transfers: Vec<TransferReport>,
     /// The results of scrubbing.
-    #[serde(default)]
     pub scrub: ScrubReport,
     /// How the continuous backup gets on, if this member keeps one.
-    #[serde(default)]
     pub backup: Option<BackupReport>,
     /// Its disk is full.
-    #[serde(default)]
     pub shortage: Option<ShortageReport>,
     /// `quota.soft_bytes`.
     pub quota_soft_bytes: u64,
     /// `quota.hard_bytes`.
     pub quota_hard_bytes: u64,
     /// The part of `state_bytes` that each protocol holds.
-    #[serde(default)]
     pub protocol_bytes: BTreeMap<String, u64>,
     /// The history of each protocol.
-    #[serde(default)]
     pub protocol_history_bytes: BTreeMap<String, u64>,
-    /// The holders of its memory, beside `state_bytes`. `/status/follow` and older versions leave it out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The holders of its memory, beside `state_bytes`. `/status/follow` leaves it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<MemoryReport>,
     /// The sizes of its files, and the free space.
-    #[serde(default)]
     pub disk: Option<DiskUsage>,
     /// `NAME.quota_bytes` of the protocols that have one.
-    #[serde(default)]
     pub protocol_quota_bytes: BTreeMap<String, u64>,
     /// When this member, as leader, finishes an upgrade by itself.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,11 +82,11 @@ pub struct Report {
     pub members: Vec<MemberReport>,
     /// Changes of role, term or leader; the newest last.
     pub changes: Vec<ChangeReport>,
-    /// The member's start, disk, round trips and certificates. `/status/follow` and older versions leave it out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The member's start, disk, round trips and certificates. `/status/follow` leaves it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<HostReport>,
-    /// The member was asked to stop. `/status/follow` and older versions leave it out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The member was asked to stop. `/status/follow` leaves it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub stop: Option<Stop>,
 }
 
@@ -116,14 +104,12 @@ pub struct MemberReport {
     /// It has a vote.
     pub voter: bool,
     /// Leader preference; higher wins.
-    #[serde(default)]
     pub priority: u8,
     /// The member that answers has a connection to it.
     pub connected: bool,
     /// The last entry it is known to hold; only a leader knows.
     pub matched: Option<u64>,
     /// Its disk is full.
-    #[serde(default)]
     pub disk_full: bool,
 }
 
@@ -192,10 +178,8 @@ pub struct BackupReport {
     /// Why the last attempt failed, if it did.
     pub failing: Option<String>,
     /// The age of the oldest applied entry that it lacks; 0 if it lacks none.
-    #[serde(default)]
     pub lag_milliseconds: u64,
-    /// A longer lag is a problem. `None`: the lag is unknown, as in the reports of older versions and in the stream of changes.
-    #[serde(default)]
+    /// A longer lag is a problem. `None`: the lag is unknown, as in the stream of changes.
     pub lag_limit_milliseconds: Option<u64>,
 }
 

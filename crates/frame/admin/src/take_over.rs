@@ -76,7 +76,7 @@ pub struct Replaced {
 pub struct TakeOverReport {
     /// The IDs of the replaced clusters whose members are to stop.
     pub fences: Vec<String>,
-    /// The IDs of all replaced clusters. Older versions leave it out.
+    /// The IDs of all replaced clusters.
     pub replaces: Vec<String>,
     /// The members with a quorum of a replaced cluster, or of another successor of one.
     pub split_brain: Vec<String>,
@@ -87,7 +87,7 @@ impl Report {
     #[must_use]
     pub fn has_replaced(&self, ensemble_id: &str) -> bool {
         let Some(host) = &self.host else { return false };
-        host.take_over.replaces.iter().chain(&host.take_over.fences).any(|id| id == ensemble_id)
+        host.take_over.replaces.iter().any(|id| id == ensemble_id)
     }
 }
 

@@ -39,8 +39,7 @@ pub struct ViewReport {
     pub problems: Vec<Problem>,
     /// The protocols for which the member has an address, and the services that are in use.
     pub protocols: Vec<ProtocolReport>,
-    /// Its ports, with the rights of a stranger. Older versions do not tell them.
-    #[serde(default)]
+    /// Its ports, with the rights of a stranger.
     pub ports: Vec<PortAccess>,
 }
 

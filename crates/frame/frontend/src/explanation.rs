@@ -11,8 +11,7 @@ pub struct Explanation {
     pub answer: Vec<String>,
     /// The events that led to it, the newest last.
     pub events: Vec<ProtocolEvent>,
-    /// The recorded decisions among the events, the newest last. Older members send none.
-    #[serde(default)]
+    /// The recorded decisions among the events, the newest last.
     pub decisions: Vec<DecisionRecord>,
 }
 

@@ -29,7 +29,7 @@ pub const INDEX: &str =
 /// The longest subject, in bytes.
 pub const MAX_SUBJECT_BYTES: usize = 1024;
 
-/// The first line of the valid forms. The route ends each error about a subject with them; that of older members does not.
+/// The first line of the valid forms. The route ends each error about a subject with them.
 pub const FORMS_HEADING: &str = "Valid subjects:";
 
 /// The wait for the leader's confirmation that the member's state is the newest.
@@ -44,11 +44,9 @@ pub struct WhyResponse {
     /// The protocol's explanation, with the notes of the frame.
     #[serde(flatten)]
     pub explanation: Explanation,
-    /// Whether the leader confirmed that the member's state is the newest. Older members do not say.
-    #[serde(default)]
+    /// Whether the leader confirmed that the member's state is the newest.
     pub is_current: bool,
     /// The last log entry in that state.
-    #[serde(default)]
     pub index: u64,
 }
 

@@ -109,8 +109,8 @@ pub struct Talker {
 /// One open connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionLine {
-    /// Its ID for `/clients/end`. No other connection ever has it. A member of an older release gives none.
-    pub id: Option<String>,
+    /// Its ID for `/clients/end`. No other connection ever has it.
+    pub id: String,
     /// The protocol's name.
     pub protocol: String,
     /// The client's host and port.
@@ -206,7 +206,7 @@ impl TalkersReport {
             open.filter_map(|open| Some(((wanted.get(&open.protocol)?, &open.meter), Totals::of(open)))).collect();
         let matching_connections = open.len() as u64;
         let connections = top(open, query.order).map(|((protocol, meter), totals)| ConnectionLine {
-            id: Some(super::ending::id_of(meter)),
+            id: super::ending::id_of(meter),
             protocol: protocol.clone(),
             address: meter.address.to_string(),
             user: meter.user().map(str::to_owned),

@@ -91,7 +91,6 @@ impl Admin {
     }
 }
 
-/// The status is not 404, which a member of an older release answers.
 fn answer(report: Option<ConnectionReport>) -> Response {
     let gone = || (StatusCode::GONE, "this member has no open connection with that ID: see /clients\n").into_response();
     report.map_or_else(gone, |report| Json(report).into_response())

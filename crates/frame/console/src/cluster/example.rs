@@ -19,7 +19,7 @@ pub(crate) fn report(id: u64, connected: &[u64]) -> Report {
     let member = |other: u64| {
         json!({
             "id": other, "name": format!("m{other}"), "peer": "", "voter": true, "connected": connected.contains(&other),
-            "client": { "admin": format!("h{other}:7281") },
+            "client": { "admin": format!("h{other}:7281") }, "priority": 0, "disk_full": false,
         })
     };
     let report = json!({
@@ -27,7 +27,8 @@ pub(crate) fn report(id: u64, connected: &[u64]) -> Report {
         "role": if has_quorum && id == 2 { "leader" } else { "follower" }, "leader": has_quorum.then_some("m2"),
         "can_read": has_quorum, "can_commit": has_quorum, "commit": 9, "applied": 9, "revision": 4, "compacted": 0,
         "hash": "", "hash_at": 0, "state_bytes": 1536, "quota_soft_bytes": 8000, "quota_hard_bytes": 9000,
-        "members": [member(1), member(2), member(3)], "changes": [],
+        "members": [member(1), member(2), member(3)], "changes": [], "diverged": false, "findings": [], "transfers": [],
+        "scrub": admin::ScrubReport::default(), "protocol_bytes": {}, "protocol_history_bytes": {}, "protocol_quota_bytes": {},
         "host": { "started_unix_milliseconds": NOON, "disk_free_bytes": 1024 * id, "disk_bytes": 4096 },
     });
     serde_json::from_value(report).unwrap()

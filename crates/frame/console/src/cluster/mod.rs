@@ -83,7 +83,7 @@ pub(crate) struct MemberState {
     pub(crate) report: Option<Report>,
     /// The time of `report`, in milliseconds since 1970.
     pub(crate) answered: u64,
-    /// Its last `/view`, with the subjects of problems. `None` after a failure, and for the first version.
+    /// Its last `/view`, with the subjects of problems. `None` after a failure.
     pub(crate) view: Option<ViewReport>,
     /// The error of the last request for its status.
     pub(crate) silence: Option<String>,

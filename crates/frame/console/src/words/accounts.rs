@@ -18,7 +18,6 @@ super::words! {
         "本页比较名称、角色和密码数量，但不比较密码本身。";
     missing_on(members): "missing on {members}", "{members} 上缺失";
     PASSWORDS_DIFFER: "the numbers of passwords differ", "密码数量不一致";
-    too_old(member): "{member} runs an older release, which does not report its accounts.", "{member} 运行的版本较旧，不报告其账号。";
 
     ADD: "Add an account", "添加账号";
     SHOW_LINE: "Show its line", "生成账号行";

@@ -8,9 +8,6 @@ super::words! {
     SET_UP:
         "Add these lines to the configuration of one member, and restart it. Use a folder on another disk or machine.",
         "请在一个节点的配置文件中加入以下内容并重启该节点。目录应位于另一块磁盘或另一台机器上。";
-    too_old(member):
-        "{member} runs an older release, which does not list its backup. Use conclave restore --list on its machine.",
-        "{member} 运行的版本较旧，不会列出其备份。请在该机器上使用 conclave restore --list。";
 
     CURRENT: "has all changes", "已包含全部变更";
     waiting(entries): "entries to write: {entries}", "待写入的条目：{entries}";

@@ -38,9 +38,6 @@ super::words! {
     SHOW_ALL: "Show all", "显示全部";
 
     not_yet(member): "{member} has not answered yet.", "{member} 尚未响应。";
-    too_old(member):
-        "{member} runs an older release, which does not report its clients. Upgrade it to see them.",
-        "{member} 运行的版本较旧，不报告其客户端。升级后才能查看。";
     forbidden(member):
         "{member} refuses this member's request. Set peers.tls_certificate on all members, or open the console of {member}.",
         "{member} 拒绝了本节点的请求。请在所有节点上设置 peers.tls_certificate，或打开 {member} 的控制台。";

@@ -12,8 +12,4 @@ super::words! {
     ended(address): "The connection of {address} is ended.", "已断开 {address} 的连接。";
     GONE: "This connection has closed already. Nothing was changed.", "该连接已关闭，未做任何更改。";
     unknown_member(member): "The cluster has no member {member}.", "集群中没有节点 {member}。";
-    OLD_RELEASE: "older release", "版本较旧";
-    too_old(member):
-        "{member} runs an older release, which cannot end a connection. Upgrade it.",
-        "{member} 运行的版本较旧，无法断开连接。请先升级。";
 }

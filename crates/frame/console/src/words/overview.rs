@@ -208,9 +208,6 @@ super::words! {
     ASKING: "no answer yet", "等待响应";
     FULL: "full", "已满";
     ENDED: "expired", "已过期";
-    older_version(member):
-        "{member} runs an older version, which does not report its disk, its certificates and its start.",
-        "{member} 运行的是旧版本，不会报告磁盘、证书和启动时间。";
     receiving(member, bytes, total):
         "{member} is receiving a snapshot: {bytes} of {total}.",
         "{member} 正在接收快照：{bytes} / {total}。";

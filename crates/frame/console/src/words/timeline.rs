@@ -62,9 +62,6 @@ super::words! {
     audit_off(member):
         "{member} records no administrative changes, because its audit.level is off.",
         "{member} 的 audit.level 为 off，不记录管理操作。";
-    audit_too_old(member):
-        "{member} runs an older release. Its administrative changes are only in its audit log.",
-        "{member} 运行的版本较旧。其管理操作只记录在它的审计日志中。";
     audit_missing(member, reason):
         "Administrative changes on {member} may be missing. {reason}",
         "可能缺少 {member} 上的管理操作。{reason}";

@@ -196,7 +196,7 @@ impl Controller {
                 (Ok(status), controller) if status.is_active_controller => return Ok((controller, status)),
                 (Ok(status), controller) => other = other.or(Some((controller, status))),
                 (Err(AdminError { status: Some(404), .. }), Controller { name, .. }) => {
-                    errors.push(format!("{name}: it has no address for Kafka, or its release cannot balance"));
+                    errors.push(format!("{name}: it has no address for Kafka"));
                 }
                 (Err(error), Controller { name, .. }) => errors.push(format!("{name}: {error}")),
             }

@@ -31,9 +31,7 @@ pub(super) struct Status {
     pub(super) brokers: Vec<BrokerStatus>,
     pub(super) moves: Vec<MoveStatus>,
     /// The number of partitions that clients reassign. `reassignments` has only the first ones of many.
-    #[serde(default)]
     pub(super) reassignment_count: u64,
-    #[serde(default)]
     pub(super) reassignments: Vec<Reassignment>,
     /// The first partitions with a replica that is lost or must leave, and is not being moved.
     pub(super) waiting: Vec<Waiting>,

@@ -156,8 +156,7 @@ async fn begin(
 async fn check_members(members: &dyn AdminClient) -> Result<(), CommandError> {
     for member in members.members() {
         if members.request(&member, STATUS, None).await.is_err_and(|error| error.status == Some(404)) {
-            let advice = "each member must serve Nacos";
-            return Err(CommandError::Remote(format!("{member} cannot run the bridge: {advice}")));
+            return Err(CommandError::Remote(format!("{member} cannot run the bridge: each member must serve Nacos")));
         }
     }
     Ok(())

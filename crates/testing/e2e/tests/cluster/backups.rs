@@ -68,9 +68,8 @@ fn stand_in(status: String, code: u16, backup: Vec<u8>) -> String {
     address
 }
 
-/// A member of an older version sends whatever it has applied.
 #[test]
-fn a_backup_that_is_behind_cut_or_refused_is_fetched_from_the_next_member() {
+fn a_backup_that_is_cut_or_refused_is_fetched_from_the_next_member() {
     let ensemble = Ensemble::start(1).unwrap();
     let member = &ensemble.members()[0];
     let [old, file] = ["old", "new"].map(|name| ensemble.data().join(name));
@@ -80,7 +79,6 @@ fn a_backup_that_is_behind_cut_or_refused_is_fetched_from_the_next_member() {
     let mut status = admin::ask_until(&member.admin, "the write", |report| report["revision"] == 2).unwrap();
     status["members"] = json!([]);
     for (code, answer, words) in [
-        (200, old.clone(), "is behind: its backup ends at entry"),
         (200, old[..old.len() - 1].to_vec(), "invalid backup"),
         (503, b"the reason of the member".to_vec(), "the reason of the member"),
     ] {

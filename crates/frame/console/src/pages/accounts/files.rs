@@ -4,9 +4,10 @@ use admin::{AccountsReport, Role};
 use axum::http::StatusCode;
 use maud::{Markup, html};
 
-use super::{PAGE, REFRESH, ask, reports, role_title, silent};
+use super::{PAGE, REFRESH, ask, reports, role_title};
 use crate::html::{self, Page, Section, Table, Tone};
 use crate::login::random_password;
+use crate::pages::load::answers::failures;
 use crate::words::{Language, accounts as words, login};
 use crate::{Answer, Context, Refusal};
 
@@ -61,7 +62,7 @@ pub(super) async fn add(context: Context) -> Answer {
         @if exists { (html::notice(Tone::Warning, html! { (language.of(words::EXISTS)) })) }
         p { (language.of(words::APPEND)) }
         div #line { (html::command(language, &format!("{name}:{}", random_password()))) }
-        (silent(language, &answers))
+        (failures(language, &answers))
         (files)
         p.note { (language.of(words::SHOWN_ONCE)) " " (language.of(words::NOT_WRITTEN)) }
         p { a href=(PAGE) { (language.of(words::BACK)) } }
@@ -78,7 +79,7 @@ pub(super) async fn revoke(context: Context) -> Answer {
     let is_complete = answers.iter().all(|answer| answer.failure.is_none());
     let body = html! {
         (html::heading(&title, html! {}))
-        (html::live("remaining", html! { (silent(language, &answers)) (remaining(language, &reports(&answers), &name, is_complete)) }))
+        (html::live("remaining", html! { (failures(language, &answers)) (remaining(language, &reports(&answers), &name, is_complete)) }))
         p { a href=(PAGE) { (language.of(words::BACK)) } }
     };
     context.show(Page::new(Section::Accounts, title, body).live(REFRESH))

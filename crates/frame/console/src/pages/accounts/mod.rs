@@ -16,7 +16,7 @@ use std::sync::Arc;
 use admin::{AccountsReport, Role};
 use maud::{Markup, html};
 
-use super::load::answers::{Answers, Failure, MemberAnswer, Report, failures};
+use super::load::answers::{Answers, MemberAnswer, Report, failures};
 use crate::html::{self, Page, Section, Table, Tone};
 use crate::login::OpenSession;
 use crate::query::Link;
@@ -53,24 +53,11 @@ fn reports(answers: &[MemberAnswer<AccountsReport>]) -> Vec<&AccountsReport> {
     answers.iter().filter_map(|answer| Some(&*answer.report.as_ref()?.0)).collect()
 }
 
-/// A notice for each member whose accounts are unknown or old.
-fn silent(language: Language, answers: &[MemberAnswer<AccountsReport>]) -> Markup {
-    html! {
-        @for answer in answers {
-            @if answer.failure == Some(Failure::TooOld) {
-                (html::notice(Tone::Unknown, html::text(words::too_old(language, &answer.member))))
-            } @else {
-                (failures(language, std::slice::from_ref(answer)))
-            }
-        }
-    }
-}
-
 async fn show(context: Context) -> Answer {
     let answers = ask(&context).await?;
     let language = context.language;
     let open = context.console.open_sessions();
-    let accounts = html! { (silent(language, &answers)) (table(language, &reports(&answers), &open)) };
+    let accounts = html! { (failures(language, &answers)) (table(language, &reports(&answers), &open)) };
     let body = html! {
         (html::heading(language.of(words::OPERATORS), html! {}))
         (html::section("named", language.of(words::ACCOUNTS), html! {

@@ -50,7 +50,7 @@ pub(super) fn markup(
 }
 
 /// The state of the backup in the member's status. It is empty without a backup.
-pub(super) fn progress(language: Language, member: &str, snapshot: &Snapshot) -> Markup {
+fn progress(language: Language, member: &str, snapshot: &Snapshot) -> Markup {
     let Some(state) = snapshot.member(member) else { return Markup::default() };
     let Some(backup) = state.report.as_ref().and_then(|report| report.backup.as_ref()) else {
         return Markup::default();

@@ -18,9 +18,9 @@ use std::time::Duration;
 use admin::archive::{Archive, ArchiveReport};
 use maud::{Markup, html};
 
-use super::load::answers::{Answers, Failure, MemberAnswer, Report, failures};
+use super::load::answers::{Answers, MemberAnswer, Report, failures};
 use crate::cluster::Snapshot;
-use crate::html::{Page, Section, Tone, command, heading, live, notice, section, text};
+use crate::html::{Page, Section, Tone, command, heading, live, notice, section};
 use crate::words::{Language, backups as words, shell};
 use crate::{Answer, Context, Need, Routes};
 
@@ -68,16 +68,7 @@ fn continuous(language: Language, answers: &[MemberAnswer<ArchiveReport>], snaps
     let has_backup = !archives.is_empty() || snapshot.reports().any(|report| report.backup.is_some());
     let none = if answers.iter().all(|answer| answer.report.is_some()) { words::NONE } else { words::NONE_KNOWN };
     html! {
-        @for answer in answers {
-            @if answer.failure == Some(Failure::TooOld) {
-                (notice(Tone::Unknown, html! {
-                    p { (text(words::too_old(language, &answer.member))) }
-                    (archive::progress(language, &answer.member, snapshot))
-                }))
-            } @else {
-                (failures(language, std::slice::from_ref(answer)))
-            }
-        }
+        (failures(language, answers))
         @for (number, (member, archive)) in archives.iter().enumerate() {
             (archive::markup(language, number, member, archive, snapshot))
         }

@@ -5,6 +5,7 @@ use admin::archive::{Content, Moment, Span};
 
 use super::*;
 use crate::cluster::example::{NOON, NOW, answering, report, snapshot};
+use crate::pages::load::answers::Failure;
 use crate::query::Query;
 
 /// Revisions 1 to 10 in the first ten seconds after noon, a gap, and revisions 20 to 30 in the seconds of those numbers.
@@ -61,8 +62,6 @@ fn the_page_claims_no_backup_only_for_the_members_that_answer() {
     let silent =
         page(&[answer("m1", None, Some(Failure::Silent("refused".to_owned()))), answer("m2", None, None)], None);
     assert!(silent.contains("No member that answers") && silent.contains("m1 does not answer"), "{silent}");
-    let old = page(&[answer("m2", None, Some(Failure::TooOld))], Some((9, None)));
-    assert!(old.contains("older release") && old.contains("has all changes") && !old.contains("[backup]"), "{old}");
 }
 
 #[test]

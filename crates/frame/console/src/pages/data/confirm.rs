@@ -14,7 +14,7 @@ use super::{rows, value};
 use crate::html;
 use crate::query::Link;
 use crate::words::{Text, data as words};
-use crate::{Answer, Context, Refusal, redirect};
+use crate::{Answer, Context, Refusal};
 
 /// The page that asks for a confirmation.
 pub(super) struct Question {
@@ -168,11 +168,6 @@ fn offered<'a>(place: &Place, entry: &'a Entry) -> Result<(&'a Action, Option<&'
     found.ok_or_else(|| Refusal::new(StatusCode::CONFLICT, place.say(words::ACTION_GONE)))
 }
 
-/// The item's task with the name of the query's action. An action of an older release may have become that task.
-fn successor(place: &Place, entry: &Entry) -> Option<&'static str> {
-    entry.tasks.iter().map(|offer| offer.task).find(|task| place.context().query.text("action") == Some(task))
-}
-
 /// The name of an action's input in the form, which has fields of its own.
 fn form_name(input: &str) -> String {
     format!("input-{input}")
@@ -183,9 +178,6 @@ pub(super) async fn ask_action(context: Context) -> Answer {
     let name = place.name()?;
     let caller = place.changing_caller()?;
     let entry = place.read(&caller, name).await?;
-    if let Some(task) = successor(&place, &entry) {
-        return Ok(redirect(&place.item_link("task", name).with("task", task)));
-    }
     let (action, row) = offered(&place, &entry)?;
     let content = html! {
         @if let Some(row) = row { h2 { (html::name(&row.name)) } }
@@ -207,13 +199,6 @@ pub(super) async fn action(context: Context) -> Answer {
     let name = place.name()?;
     let caller = place.changing_caller()?;
     let entry = place.read(&caller, name).await?;
-    // The protocol refuses it, unless it has had such an action.
-    if let Some(task) = successor(&place, &entry) {
-        let argument = place.context().query.bytes("argument").unwrap_or_default().to_vec();
-        let change = Change::Act { name: name.to_vec(), action: task.to_owned(), argument, inputs: Vec::new() };
-        place.change(caller, task, name, change).await.map_err(|error| place.refusal(&error))?;
-        return Ok(Done::Acted.redirect(place.item_link("item", name)));
-    }
     let (action, row) = offered(&place, &entry)?;
     let subject = row.map_or_else(|| name.to_vec(), |row| [name, b" ", &row.name].concat());
     let mut inputs = action.inputs.clone();

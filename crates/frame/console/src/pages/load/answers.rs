@@ -54,8 +54,6 @@ impl Report for SlowReport {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     NotYet,
-    /// Its release lacks the route.
-    TooOld,
     /// It does not give this member the role reader.
     Forbidden,
     Silent(String),
@@ -64,7 +62,6 @@ pub(crate) enum Failure {
 impl Failure {
     fn of(error: &anyhow::Error) -> Failure {
         match error.downcast_ref::<HttpError>().map(|answer| answer.status) {
-            Some(StatusCode::NOT_FOUND) => Failure::TooOld,
             Some(StatusCode::FORBIDDEN) => Failure::Forbidden,
             _ => Failure::Silent(format!("{error:#}")),
         }
@@ -194,7 +191,6 @@ async fn answer_by<T>(member: String, slot: &SharedSlot<T>, deadline: Instant) -
 pub(crate) fn failures<T>(language: Language, answers: &[MemberAnswer<T>]) -> Markup {
     let sentence = |member: &str, failure: &Failure| match failure {
         Failure::NotYet => words::not_yet(language, member),
-        Failure::TooOld => words::too_old(language, member),
         Failure::Forbidden => words::forbidden(language, member),
         Failure::Silent(reason) => words::silent(language, member, reason),
     };
@@ -245,14 +241,12 @@ mod tests {
         let answers = Answers::default();
         let slot = answers.ask("m2", "/slow", ready(Ok(SlowReport::default()))).unwrap();
         assert_eq!(settled(&slot).await.failure, None);
-        for (status, failure) in [(StatusCode::NOT_FOUND, Failure::TooOld), (StatusCode::FORBIDDEN, Failure::Forbidden)]
-        {
-            make_due(&slot);
-            let error = HttpError { address: "m2:1".to_owned(), status, reason: String::new() };
-            answers.ask("m2", "/slow", ready(Err(error.into()))).unwrap();
-            let answer = settled(&slot).await;
-            assert_eq!((answer.report.is_some(), answer.failure), (true, Some(failure)));
-        }
+
+        make_due(&slot);
+        let error = HttpError { address: "m2:1".to_owned(), status: StatusCode::FORBIDDEN, reason: String::new() };
+        answers.ask("m2", "/slow", ready(Err(error.into()))).unwrap();
+        let answer = settled(&slot).await;
+        assert_eq!((answer.report.is_some(), answer.failure), (true, Some(Failure::Forbidden)));
     }
 
     #[tokio::test]

@@ -203,7 +203,7 @@ impl Lists<'_> {
                 0 => absent(),
                 time => html! { (duration(self.language, Duration::from_micros(time))) },
             };
-            let end = may_end.then(|| super::ending::cell(self.language, member, line.id.as_deref()));
+            let end = may_end.then(|| super::ending::cell(self.language, member, &line.id));
             table.row(first.into_iter().chain(cells(load)).chain([slowest]).chain(end));
         }
         let all = self.reports.iter().map(|report| report.matching_connections).fold(0, u64::saturating_add);

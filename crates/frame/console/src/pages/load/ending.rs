@@ -15,9 +15,8 @@ use crate::query::Link;
 use crate::words::{Language, clients, ending as words};
 use crate::{Answer, Context, Refusal};
 
-/// The cell of a connection in the list. A member of an older release gives no ID.
-pub(super) fn cell(language: Language, member: &str, id: Option<&str>) -> Markup {
-    let Some(id) = id else { return html! { span.quiet { (language.of(words::OLD_RELEASE)) } } };
+/// The cell of a connection in the list.
+pub(super) fn cell(language: Language, member: &str, id: &str) -> Markup {
     html! { a.nowrap href=(Link::to("connection").with("member", member).with("id", id)) { (language.of(words::END)) } }
 }
 
@@ -55,7 +54,6 @@ fn gone(language: Language) -> Failure {
 fn failure(language: Language, member: &str, error: &anyhow::Error) -> Failure {
     match error.downcast_ref::<HttpError>().map(|answer| answer.status) {
         Some(StatusCode::GONE) => gone(language),
-        Some(StatusCode::NOT_FOUND) => (StatusCode::CONFLICT, words::too_old(language, member)),
         Some(StatusCode::FORBIDDEN) => (StatusCode::FORBIDDEN, clients::forbidden(language, member)),
         _ => (StatusCode::BAD_GATEWAY, clients::silent(language, member, format!("{error:#}"))),
     }
@@ -151,13 +149,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_member_is_told_from_a_closed_connection() {
-        let said = |status| {
-            let error = HttpError { address: "m2:1".to_owned(), status, reason: String::new() };
-            failure(Language::English, "m2", &error.into()).1
-        };
-        assert!(said(StatusCode::NOT_FOUND).starts_with("m2 runs an older release"));
-        assert!(said(StatusCode::GONE).contains("closed already"));
-        assert!(!cell(Language::English, "m2", None).into_string().contains("href"));
+    fn a_closed_connection_is_named() {
+        let error = HttpError { address: "m2:1".to_owned(), status: StatusCode::GONE, reason: String::new() };
+        assert!(failure(Language::English, "m2", &error.into()).1.contains("closed already"));
     }
 }

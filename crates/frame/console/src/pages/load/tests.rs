@@ -67,10 +67,9 @@ fn a_member_without_a_current_report_is_named_and_adds_no_load() {
     let answers = [
         answered("m1", talkers(60, &[("present", 1)])),
         MemberAnswer { failure, ..answered("m2", talkers(60, &[("vanished", 1)])) },
-        MemberAnswer { member: "m3".to_owned(), report: None, failure: Some(Failure::TooOld) },
     ];
     let page = clients::render(Language::English, &ClientsQuery::default(), &answers, true).into_string();
-    assert!(page.contains("m2 does not answer: connection refused") && page.contains("m3 runs an older release"));
+    assert!(page.contains("m2 does not answer: connection refused"));
     assert!(page.contains("present") && !page.contains("vanished"), "{page}");
 }
 

@@ -120,8 +120,6 @@ fn note(language: Language, member: &MemberState) -> Option<String> {
         return (!member.is_starting).then(|| words::cases(language, &member.name, error));
     }
     let report = member.report.as_ref()?;
-    match report.transfers.iter().find(|transfer| !transfer.sending) {
-        Some(transfer) => Some(words::receiving(language, &member.name, size(transfer.bytes), size(transfer.total))),
-        None => report.host.is_none().then(|| words::older_version(language, &member.name)),
-    }
+    let transfer = report.transfers.iter().find(|transfer| !transfer.sending)?;
+    Some(words::receiving(language, &member.name, size(transfer.bytes), size(transfer.total)))
 }

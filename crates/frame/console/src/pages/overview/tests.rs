@@ -158,11 +158,6 @@ fn an_admin_address_is_judged_by_the_address_at_which_it_listens() {
 }
 
 #[test]
-fn the_page_names_the_figures_that_an_older_member_lacks() {
-    assert_shows(&connected(|leader| leader.host = None), &["m2 runs an older version"]);
-}
-
-#[test]
 fn a_protocol_that_this_program_lacks_appears_as_text_and_without_subjects() {
     let hostile = "<img src=x>\u{202e}";
     let mut problem = Problem::warning("lost", hostile, hostile);

@@ -21,7 +21,6 @@ pub(super) fn gather(found: &mut Found, answers: &[MemberAnswer<AuditReport>], f
     for (number, MemberAnswer { member, report, failure }) in answers.iter().enumerate() {
         let missing = |reason| words::audit_missing(language, member, reason);
         found.gaps.extend(failure.as_ref().map(|failure| match failure {
-            Failure::TooOld => words::audit_too_old(language, member),
             Failure::NotYet => missing(clients::not_yet(language, member)),
             Failure::Forbidden => missing(clients::forbidden(language, member)),
             Failure::Silent(reason) => missing(clients::silent(language, member, reason)),

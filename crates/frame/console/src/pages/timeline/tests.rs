@@ -30,7 +30,6 @@ fn page(language: Language, query: &str) -> String {
         answer("m1", None, Some(Failure::Silent(HOSTILE.to_owned()))),
         answer("m2", Some(RecentLines { lines, evicted_until: [("store".to_owned(), NOON)].into() }), None),
         answer("m3", None, None),
-        answer("m4", None, Some(Failure::TooOld)),
     ];
     let mut found = Found::new(language, &filter, NOW);
     gather_diaries(&mut found, &after_the_kill(entries()), &filter);
@@ -49,7 +48,6 @@ fn the_timeline_names_each_member_whose_events_may_be_missing() {
         "m2 remembers administrative changes since its start at 2026-03-01 12:00:00",
         "m2 has forgotten the administrative changes through store",
         "m3 records no administrative changes",
-        "m4 runs an older release",
     ] {
         assert!(page.contains(part), "{part} is missing in {page}");
     }
