@@ -137,7 +137,7 @@ groups:
   - name: conclave-kafka
     interval: 10s
     rules:
-      # There is no epoch until the first broker connects, and older members report no controller until then.
+      # There is no epoch until the first broker connects.
       - alert: ConclaveKafkaNoController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"conclave.*"}) != 1
           and max by (job) (kafka_server_raftmetrics_current_epoch) > 0
