@@ -14,7 +14,7 @@ use crate::screen::{complain, say};
 pub(crate) enum Build {
     /// The server of `cargo run`, the simulator, and all tests that need only Rust.
     Plain,
-    /// The same with the feature `s3`, and the tests with real clients.
+    /// The same with the feature `s3`, and the tests with real clients and with older data.
     Full,
     /// The program of the long runs.
     LongRuns,
@@ -49,7 +49,8 @@ impl Build {
 
     fn targets(self) -> &'static str {
         match self {
-            Build::Plain | Build::Full | Build::Model | Build::Protobuf => "--tests",
+            Build::Plain | Build::Model | Build::Protobuf => "--tests",
+            Build::Full => "--tests --test old_folders",
             Build::Openssl => "--test openssl",
             Build::LongRuns => "--bins",
             Build::Benchmarks => "--bench * --example *",

@@ -15,7 +15,7 @@ use crate::pinned::Tool;
 /// The occasion on which a suite runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tier {
-    /// `cargo xtask test`. It needs only Rust, a C compiler, `tar` and `xz`.
+    /// `cargo xtask test`. It needs only Rust and a C compiler.
     Quick,
     /// `.ci/run`, for every change.
     Ci,

@@ -45,8 +45,6 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Quick, "clippy", Clippy).builds(&[Plain]),
     Suite::new(Quick, "simulation", Simulation(4)),
     Suite::new(Quick, "leader-killed", Tests(&["crates/conclave/tests/integration/kit/failover/"])),
-    Suite::new(Quick, "old-folders", Tests(&["crates/conclave/tests/integration/old_folders/"]))
-        .programs(&["tar", "xz"]),
     Suite::new(
         Quick,
         "unit",
@@ -92,8 +90,9 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
     Suite::new(Ci, "chart-guards", Tests(&["crates/conclave/tests/integration/kubernetes/"])),
-    Suite::new(Ci, "upgrade-unfinished", Tests(&["crates/conclave/tests/integration/old_folders/unfinished/"]))
-        .tools(&[OldServer("f4b347c1")])
+    Suite::new(Ci, "old-folders", Tests(&["crates/conclave/tests/old_folders/"]))
+        .builds(&[Full])
+        .tools(&[OldServer(PREVIOUS)])
         .programs(&["xz"]),
     Suite::new(Ci, "kit", Tests(&["crates/conclave/tests/integration/kit/"])),
     Suite::new(

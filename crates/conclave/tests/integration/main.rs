@@ -6,7 +6,6 @@ mod healing;
 mod init_again;
 mod kit;
 mod kubernetes;
-mod old_folders;
 mod preflight;
 mod serving;
 mod slips;

@@ -1,4 +1,4 @@
-//! The data folders and backups of each older release open whole. `tests/old_folders/README.md` describes their content.
+//! The data folders and backups of each older release open whole. `archives/README.md` describes their content.
 
 mod cluster;
 mod data;

@@ -16,8 +16,6 @@ use serde_json::Value;
 use tempfile::TempDir;
 use test_kit::{MemberProcess, http_request, wait_until};
 
-use crate::{conclave, status};
-
 pub(super) const TODAY: &str = env!("CARGO_BIN_EXE_conclave");
 
 pub(super) const MEMBERS: [usize; 3] = [1, 2, 3];
@@ -52,8 +50,8 @@ impl Cluster {
         let servers = SERVER_PORTS.map(|port| TcpListener::bind((host.as_str(), port)).expect("the port is free"));
 
         let folder = tempfile::tempdir().expect("a folder");
-        let archive = format!("{}/tests/old_folders/{}.tar.xz", env!("CARGO_MANIFEST_DIR"), release.commit);
-        let unpacked = Command::new("tar").args(["-xJf", &archive]).current_dir(&folder).status();
+        let archive = format!("{}/tests/old_folders/archives/{}.tar.xz", env!("CARGO_MANIFEST_DIR"), release.commit);
+        let unpacked = Command::new("tar").args(["-xJmf", &archive]).current_dir(&folder).status();
         assert!(unpacked.expect("tar starts").success(), "cannot unpack {archive}");
 
         let read = |name: &str| fs::read_to_string(folder.path().join(name)).expect("the archive has the file");
@@ -103,7 +101,7 @@ impl Cluster {
     /// Replaces the data folder of m1 by the one that this command restores.
     pub(super) fn restore_alone(&self, command: &[&str]) {
         fs::remove_dir_all(self.folder.path().join("m1")).expect("the folder is writable");
-        let mut restore = conclave();
+        let mut restore = Command::new(TODAY);
         restore.args(command).args(["--alone", "--config", "m1.toml"]).current_dir(&self.folder);
         let output = restore.output().expect("the program starts");
         assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
@@ -112,7 +110,7 @@ impl Cluster {
     /// Runs a command that asks this member.
     pub(super) fn command(&self, member: usize, arguments: &[&str]) -> Output {
         let admin = self.address(member, "admin");
-        conclave().args(arguments).args(["--json", "--admin", admin]).output().expect("the program starts")
+        Command::new(TODAY).args(arguments).args(["--json", "--admin", admin]).output().expect("the program starts")
     }
 
     /// A hand-over can fail on a busy machine, so it is repeated.
@@ -127,7 +125,7 @@ impl Cluster {
 
     pub(super) fn leader(&self) -> usize {
         let leads = |member: &usize| {
-            let report = status(self.address(*member, "admin"));
+            let report = self.page(*member, "/status");
             report.is_some_and(|report| report["role"] == "leader" && report["can_commit"] == true)
         };
         wait_until("a leader that commits", || self.running.keys().copied().find(leads))
@@ -135,21 +133,25 @@ impl Cluster {
 
     /// The version of the peer protocol that the cluster uses.
     pub(super) fn peer_protocol(&self, member: usize) -> u64 {
-        let answer = http_request(self.address(member, "admin"), "GET /upgrade", "").expect("the member answers");
-        let (_, body) = answer.split_once("\r\n\r\n").expect("it has a body");
-        serde_json::from_str::<Value>(body).expect("it is JSON")["peer_protocol"].as_u64().expect("it is a number")
+        self.page(member, "/upgrade").expect("the member answers")["peer_protocol"].as_u64().expect("it is a number")
     }
 
     /// Waits until all members report the same hash of their rows at the same entry.
     pub(super) fn wait_for_equal_states(&self) {
         wait_until("equal states", || {
             let states = MEMBERS.map(|member| {
-                let report = status(self.address(member, "admin")).expect("the member answers");
+                let report = self.page(member, "/status").expect("the member answers");
                 assert_eq!(report["diverged"], false, "m{member} had other rows than the leader");
                 (report["hash_at"].as_u64().expect("it is a number"), report["hash"].to_string())
             });
             if states.iter().all(|state| *state == states[0]) { Ok(()) } else { Err(format!("{states:?}")) }
         });
+    }
+
+    /// The JSON of an admin page, if the member answers.
+    fn page(&self, member: usize, path: &str) -> Option<Value> {
+        let answer = http_request(self.address(member, "admin"), &format!("GET {path}"), "").ok()?;
+        serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
     }
 
     fn file(&self, member: usize) -> PathBuf {

@@ -1,4 +1,4 @@
-//! The checks of what `tests/old_folders/clients.py` has written through each protocol, and new writes.
+//! The checks of what `archives/clients.py` has written through each protocol, and new writes.
 
 use serde_json::{Value, json};
 use test_kit::wait_until;

@@ -13,7 +13,7 @@ const PREVIOUS: &str = concat!(
 
 #[test]
 fn members_of_f4b347c1_work_beside_new_ones_under_either_leader_although_their_last_upgrade_is_unfinished() {
-    assert!(Path::new(PREVIOUS).exists(), "{PREVIOUS} is missing: `cargo xtask test upgrade-unfinished` builds it");
+    assert!(Path::new(PREVIOUS).exists(), "{PREVIOUS} is missing: `cargo xtask test old-folders` builds it");
 
     std::thread::scope(|scope| {
         for &release in RELEASES.iter().filter(|release| release.commit != "f4b347c1") {
