@@ -239,11 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn the_answer_of_an_older_member_is_shown_without_its_control_characters() {
-        let json = r#"{"answer":["set \u001b[2J\nx has a master."],"events":[{"unix_milliseconds":0,"text":"\r"}]}"#;
-        let response: WhyResponse = serde_json::from_str(json).unwrap();
-        let page = page(&response.explanation, 40, Style::for_stream(false));
+    fn an_answer_is_shown_without_its_control_characters() {
+        let json = r#"{"answer":["set \u001b[2J\nx has a master."],"events":[{"unix_milliseconds":0,"text":"\r"}],"decisions":[]}"#;
+        let explanation: Explanation = serde_json::from_str(json).unwrap();
+        let page = page(&explanation, 40, Style::for_stream(false));
         assert!(page.starts_with("set \\u{1b}[2J\\nx has a master.\n") && page.ends_with("  \\r\n"), "{page}");
-        assert!(!response.is_current);
     }
 }
