@@ -32,7 +32,8 @@ fn stores<'a>(settings: &'a SourceSettings, prefix: &str) -> Vec<&'a SourceSetti
 /// Connections of clients. They must show a certificate unless `ssl.clientAuth` says otherwise.
 pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
     let port = open_port(settings, "secureClientPort");
-    if port.is_none() && !is_on(settings, "client.portUnification", document) {
+    let is_unified = is_on(settings, "client.portUnification", document);
+    if port.is_none() && !is_unified {
         for setting in stores(settings, "ssl") {
             document.remark(
                 setting,
@@ -46,6 +47,10 @@ pub(super) fn clients(settings: &SourceSettings, document: &mut Document<'_>) {
             "TLS for clients needs a key store: add ssl.keyStore.location to this file, or pass --jvm-flags".to_owned(),
         );
     };
+    // For a server without a plain port, the translation of the ports replaces this mode.
+    if is_unified {
+        document.put("zookeeper.tls_mode", "optional");
+    }
     // The file holds the key as well; so may ours.
     document.put("zookeeper.tls_certificate", &key);
     document.put("zookeeper.tls_key", &key);

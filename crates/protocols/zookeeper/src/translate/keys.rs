@@ -59,7 +59,7 @@ pub(super) const KEYS: &[(&str, Translation)] = &[
     ("DigestAuthenticationProvider.digestAlg", No(DIGEST)),
     ("X509AuthenticationProvider.superUser", Text("zookeeper.super_x509")),
     ("superUser", Text("zookeeper.super_sasl")),
-    ("client.portUnification", Flag("zookeeper.tls_on_plain_port")),
+    ("client.portUnification", Elsewhere),
     ("ssl.keyStore.location", Elsewhere),
     ("ssl.trustStore.location", Elsewhere),
     ("ssl.clientAuth", Elsewhere),

@@ -203,9 +203,8 @@ fn listen_for_clients(settings: &SourceSettings, plain: Option<&Address>, docume
         }
         (None, Some(secure)) => {
             document.put("listen.zookeeper", &secure);
-            document.put("zookeeper.tls_required", "true");
+            document.put("zookeeper.tls_mode", "required");
             if let Some(setting) = settings.get("client.portUnification") {
-                document.put("zookeeper.tls_on_plain_port", "false");
                 document.remark(setting, "ignored without clientPort. Only the port for TLS is open, as before");
             }
         }

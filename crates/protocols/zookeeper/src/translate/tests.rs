@@ -249,12 +249,14 @@ fn a_server_with_only_an_encrypted_port_gets_no_plain_one() {
     let text = "dataDir=d\nsecureClientPort=2281\nssl.keyStore.location=/k.pem\nserver.1=one.example:2888:3888\n";
     for closed in ["", "clientPort=0\n", "clientPort=0\nclient.portUnification=true\n"] {
         let translated = check(&format!("{text}{closed}"), Some(1));
-        let keys = ["listen.zookeeper", "zookeeper.tls_required"].map(|key| stated(&translated, key));
-        assert_eq!(keys, ["[::]:2281", "true"], "{closed}");
+        let keys = ["listen.zookeeper", "zookeeper.tls_mode"].map(|key| stated(&translated, key));
+        assert_eq!(keys, ["[::]:2281", "required"], "{closed}");
         assert_eq!(translated.members("zookeeper"), ["one.example:2281"]);
         assert_eq!(translated.section.check(), [""; 0], "{closed}");
         assert_eq!(zookeeper(&translated).tls_listen, None);
     }
+    let unified = check(&format!("{text}clientPort=2181\nclient.portUnification=true\n"), Some(1));
+    assert_eq!(stated(&unified, "zookeeper.tls_mode"), "optional");
     for plain in ["clientPort=2181\n", "clientPort=0\nserver.1=one.example:2888:3888;2181\n"] {
         let translated = check(&format!("{text}{plain}"), Some(1));
         let keys = ["listen.zookeeper", "zookeeper.tls_listen"].map(|key| stated(&translated, key));
@@ -309,10 +311,7 @@ fn every_key_of_theirs_with_a_counterpart_leads_to_one_of_ours() {
             Translation::Text(_) => "text",
             Translation::Elsewhere | Translation::Needless(_) | Translation::None(_) => continue,
         };
-        // Both of these need files for encryption.
-        if !["client.portUnification", "portUnification"].contains(name) {
-            check(&format!("dataDir=d\n{name}={value}\n"), None);
-        }
+        check(&format!("dataDir=d\n{name}={value}\n"), None);
     }
 }
 
