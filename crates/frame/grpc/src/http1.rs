@@ -25,6 +25,7 @@ use crate::gate::Gate;
 use crate::handler::Handler;
 use crate::server::Server;
 use crate::socket::{Socket, count_if_refused};
+use crate::web_pages::call_unless_from_page;
 
 /// The usual bytes of the buffer for reading, and so of the head of a request: the same limit as in HTTP/2.
 pub(crate) const BUFFER_BYTES: usize = 16 * 1024;
@@ -57,7 +58,7 @@ pub(crate) async fn serve(mut socket: Socket, server: Arc<Server>, handler: impl
     let answer = service_fn(|request: Request<Incoming>| {
         meter.count_requests(1);
         intake.begin_call();
-        let response = handler.call(request.map(Body::new));
+        let response = call_unless_from_page(&handler, request.map(Body::new));
         let meter = &meter;
         let intake = &intake;
         async move {

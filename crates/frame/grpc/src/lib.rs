@@ -30,6 +30,7 @@ mod socket;
 mod timeout;
 pub mod unary;
 mod wake_queue;
+mod web_pages;
 mod whole_body;
 
 pub use gate::Gate;

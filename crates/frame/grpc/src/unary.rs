@@ -64,12 +64,13 @@ pub fn encode<M: Message>(message: &M) -> Result<Bytes, Status> {
     Ok(bytes.into())
 }
 
-/// Whether a head begins a gRPC call without compression.
+/// Whether a head begins a gRPC call without compression, which no web page has sent.
 pub(crate) fn is_plain_call(head: &RequestHead) -> bool {
     let content_type = head.headers.get(header::CONTENT_TYPE);
     head.method == "POST"
         && content_type.is_some_and(|kind| kind.as_bytes().starts_with(CONTENT_TYPE.as_bytes()))
         && head.headers.get(ENCODING).is_none_or(|encoding| encoding == "identity")
+        && !head.headers.contains_key(header::ORIGIN)
 }
 
 /// The message, if these bytes are exactly one uncompressed message.

@@ -17,6 +17,7 @@ use crate::body::{RequestBody, body};
 use crate::handler::Handler;
 use crate::message::PREFIX;
 use crate::unary::{self, Response, Route, UnaryCall};
+use crate::web_pages::call_unless_from_page;
 
 /// Memory of each stream. [`Handler::call_bytes`] adds to it.
 const STREAM_BYTES: usize = 2 * 1024;
@@ -189,7 +190,7 @@ impl<H: Handler> Task<H> {
         } else {
             self.bodies.insert(stream, pieces);
         }
-        let response = self.handler.call(request);
+        let response = call_unless_from_page(&self.handler, request);
         self.begin(stream, Call::Service(response));
     }
 }

@@ -225,3 +225,17 @@ async fn a_stream_belongs_to_the_connection_of_its_unary_calls_until_that_closes
     within(server.task).await.unwrap();
     assert_eq!(within(server.closed.recv()).await, Some(ids[1]));
 }
+
+#[tokio::test]
+async fn a_call_of_a_web_page_is_refused_on_both_paths() {
+    let server = TestServer::start().await;
+    let mut client = server.connect().await;
+    for bytes in [10, 500_000] {
+        let mut request = Request::new("x".repeat(bytes));
+        request.metadata_mut().insert("origin", "http://intranet.example".parse().unwrap());
+        client.0.ready().await.unwrap();
+        let call = client.0.unary::<_, String, _>(request, PathAndQuery::from_static(IDENTIFY), ProstCodec::default());
+        assert!(within(call).await.is_err(), "{bytes} bytes");
+        client.id().await;
+    }
+}

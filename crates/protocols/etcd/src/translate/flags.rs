@@ -159,7 +159,7 @@ pub(super) const FLAGS: &[(&str, Translation)] = &[
     ("cipher-suites", No(TLS)),
     ("tls-min-version", No(TLS)),
     ("tls-max-version", No(TLS)),
-    ("cors", No("CORS is not supported: for browsers, use a reverse proxy in front of the JSON gateway")),
+    ("cors", No("CORS is not supported: for browsers, use a reverse proxy that drops the header Origin")),
     ("host-whitelist", Restriction("the host names in client requests are not checked")),
     ("initial-corrupt-check", Needless(CHECKS)),
     ("corrupt-check-time", Needless(CHECKS)),

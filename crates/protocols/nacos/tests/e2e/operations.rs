@@ -41,6 +41,9 @@ async fn an_operator_sees_a_connection_and_moves_it() {
     let connections = ok(&member, "GET /v2/core/loader/current", &[]).await;
     assert_eq!(connections[&client.id]["metaInfo"]["labels"]["module"], "config");
     let form = [("connectionId", client.id.as_str()), ("redirectAddress", "127.0.0.2:8848")];
+    for route in ["reloadClient", "reloadCurrent", "smartReloadCluster"] {
+        assert_eq!(ask(&member, &format!("GET /v2/core/loader/{route}"), &form).await.status, 405, "{route}");
+    }
     ok(&member, "POST /v3/admin/core/loader/reloadClient", &form).await;
     let push = client.push().await;
     assert_eq!((push.type_name.as_str(), &push.body["serverIp"]), ("ConnectResetRequest", &json!("127.0.0.2")));
@@ -59,15 +62,15 @@ async fn an_operator_sees_the_loads_of_all_members_and_evens_them_out() {
     })
     .await;
     let path = "/v2/core/loader/smartReloadCluster?loaderFactor";
-    assert_eq!(ask(&asked, &format!("GET {path}=NaN"), &[]).await.status, 400);
+    assert_eq!(ask(&asked, &format!("POST {path}=NaN"), &[]).await.status, 400);
     // A member that is late has no part in a call.
-    eventually("a reset", async || ok(&asked, &format!("GET {path}=0.1f"), &[]).await == "Ok" && client.has_push())
+    eventually("a reset", async || ok(&asked, &format!("POST {path}=0.1f"), &[]).await == "Ok" && client.has_push())
         .await;
     let reset = client.push().await.body;
     let to = format!("{}:{}", reset["serverIp"].as_str().unwrap(), reset["serverPort"].as_str().unwrap());
     assert!([&asked.address, &other.address].contains(&&to) && !holder.has_push(), "{reset}");
     let _stopped = other.stop().await;
-    assert_eq!(ok(&asked, &format!("GET {path}=1"), &[]).await, "Fail");
+    assert_eq!(ok(&asked, &format!("POST {path}=1"), &[]).await, "Fail");
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ mod configurations;
 mod editor;
 mod every_page;
 mod first_visit;
+mod foreign_pages;
 mod jobs;
 mod lists;
 mod night;

@@ -35,6 +35,13 @@ pub(super) async fn route(call: &Call) -> Reply {
 
 async fn administer(call: &Call, method: &str, path: &str) -> Reply {
     let authorize = || auth::authorize(&call.shared, &call.caller, Action::Write, Resource::Admin);
+    // The image of a web page is a GET without the header `Origin`, but it has no token.
+    let moves_clients = matches!(path, "loader/smartReloadCluster" | "loader/reloadClient" | "loader/reloadCurrent");
+    if moves_clients && method == "GET" && !auth::is_enabled(&call.shared) {
+        let message = "without a login, this path does not take GET, because any web page can send that: use POST";
+        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, response::SERVER_ERROR, message));
+    }
+
     let handler: fn(&Call) -> Reply = match (method, path) {
         ("GET", "cluster/self" | "cluster/node/self") => own_node,
         ("GET", "cluster/nodes" | "cluster/node/list") => nodes,
