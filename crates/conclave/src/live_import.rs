@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use admin::ImportLine;
 use admin::client::Credentials;
-use admin::client::{exchange, get_json};
+use admin::client::{HttpError, exchange, get_json, get_json_slow};
 use admin::source::Source;
 use anyhow::{Context as _, Error, bail, ensure};
 use clap::{ArgMatches, FromArgMatches as _};
 use frontend::live::{self, Batch, ImportWriter, NoAnswer, Stage, Target, load};
 use frontend::survey::fewer_members;
 use frontend::{BoxFuture, FollowData, FrontEnd};
+use hyper::StatusCode;
 use hyper::body::Bytes;
 
 use crate::cluster::Cluster;
@@ -208,12 +209,29 @@ pub(crate) struct ClusterClient {
 }
 
 pub(crate) async fn connect_cluster(cluster: &Cluster) -> anyhow::Result<ClusterClient> {
-    Ok(ClusterClient::new(cluster.find_own_first().await?, cluster.credentials()?))
+    let client = ClusterClient::new(cluster.find_own_first().await?, cluster.credentials()?);
+    client.check_role().await?;
+    Ok(client)
 }
 
 impl ClusterClient {
     pub(crate) fn new(members: Vec<Source>, credentials: Option<Credentials>) -> ClusterClient {
         ClusterClient { members, credentials, place: AtomicUsize::new(0) }
+    }
+
+    /// Fails if each member refuses the caller. Its requests would otherwise be repeated for minutes, as during an election.
+    async fn check_role(&self) -> anyhow::Result<()> {
+        let mut refusal = Ok(());
+        for member in &self.members {
+            let authentication = member.authentication(self.credentials.as_ref());
+            let answer = get_json_slow::<serde_json::Value>(&member.admin, authentication, "/accounts").await;
+            let status = answer.as_ref().err().and_then(Error::downcast_ref::<HttpError>).map(|error| error.status);
+            if !matches!(status, Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) {
+                return Ok(());
+            }
+            refusal = answer.map(drop);
+        }
+        refusal
     }
 }
 
