@@ -199,6 +199,11 @@ impl Schema for WholeConfiguration {
     fn check(&self, text: &str) -> Result<(), String> {
         config::parse(Path::new("translation"), text).map(drop).map_err(|refused| refused.to_string())
     }
+
+    fn has_peer_bypass(&self, text: &str) -> bool {
+        config::parse(Path::new("translation"), text)
+            .is_ok_and(|loaded| loaded.configuration.peer_bypass(None).is_some())
+    }
 }
 
 #[cfg(test)]

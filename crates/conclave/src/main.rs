@@ -284,7 +284,7 @@ fn runtime_within(limits: &scopes::ClientLimits) -> anyhow::Result<tokio::runtim
 }
 
 fn check(path: &std::path::Path, member: Option<&str>, json: bool) -> anyhow::Result<()> {
-    let loaded = config::load_as(path, member)?;
+    let loaded = config::load_to_serve(path, member)?;
     let configuration = loaded.configuration;
     let files = config::unreadable_files(&configuration);
     let certificates = runtime()?.block_on(config::unusable_certificates(&configuration));

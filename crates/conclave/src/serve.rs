@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
 impl Arguments {
     /// Reads the configuration, which sizes the runtime.
     pub(crate) fn load(&self) -> Result<config::Loaded, config::Refused> {
-        config::load_as(&self.config, self.member.as_deref())
+        config::load_to_serve(&self.config, self.member.as_deref())
     }
 }
 

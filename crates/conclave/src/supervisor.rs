@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use admin::{Admin, Registration};
 use anyhow::{Context as _, Error};
+use frontend::access::Surroundings;
 use frontend::live::load;
 use frontend::scoped_runtime::ScopedRuntime;
 use frontend::{
@@ -101,6 +102,10 @@ impl Supervisor {
                 data: &configuration.data_folder(),
                 ports: configuration.bind_ports(Port::of(front_end)).await?,
                 encrypted_peers: configuration.peers_tls.certificate.is_some(),
+                surroundings: Surroundings {
+                    open_peer_port: configuration.open_peer_port(),
+                    has_other_login: configuration.logins(None).iter().any(|name| *name != front_end.name),
+                },
                 console: configuration.console.secure_addresses(),
             };
             (front_end.open)(opening).await.map_err(Error::from_boxed)

@@ -86,6 +86,7 @@ pub(crate) static SUITES: &[Suite] = &[
     clients(Ci, "second-cluster", &["crates/testing/e2e/tests/cluster/second_cluster/"])
         .tools(&[Helm, Utilities])
         .with_root(),
+    clients(Ci, "strangers", &["crates/testing/e2e/tests/cluster/strangers/"]).tools(&[Etcd, Utilities]).with_root(),
     clients(Ci, "tutorials-short", &[TUTORIAL_TESTS]).tools(&[Etcd, Redis, TutorialClients, Utilities]),
     Suite::new(Ci, "crash-sites", Tests(&["crates/conclave/tests/integration/crash_sites/"])),
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
@@ -135,6 +136,7 @@ pub(crate) static SUITES: &[Suite] = &[
             "crates/frame/console/",
             "crates/frame/admin/",
             "crates/frame/frontend/src/view/",
+            "crates/frame/grpc/",
             "xtask/src/editor.rs",
             "crates/protocols/etcd/",
             "crates/protocols/eureka/",

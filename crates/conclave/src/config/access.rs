@@ -5,8 +5,8 @@ use anyhow::Context as _;
 use frontend::TlsFiles;
 use frontend::access::{Exposure, Protection};
 use node::View;
-use settings::translation::Address;
 
+use super::bypasses::are_loopback;
 use super::{ADMIN, Configuration, PEER, Port};
 use crate::protocols::FRONT_ENDS;
 use crate::terminal::{Style, table as text_table};
@@ -14,8 +14,13 @@ use crate::terminal::{Style, table as text_table};
 impl Configuration {
     /// The role of a client of the admin address on another machine, without credentials.
     pub(crate) fn stranger_role(&self) -> Role {
-        let is_closed = self.trusts_machine || self.requires_peer_tls() || self.accounts.exist();
-        self.anonymous_role.unwrap_or(if is_closed { Role::Monitor } else { Role::Operator })
+        self.anonymous_role.unwrap_or(Role::Monitor)
+    }
+
+    /// Whether a client of the admin address on this machine is an operator without credentials.
+    pub(super) fn trusts_machine(&self) -> bool {
+        let has_credentials = self.requires_peer_tls() || self.accounts.exist();
+        self.is_local_role_stated || (self.anonymous_role.is_none() && !has_credentials)
     }
 
     /// Reads the accounts, and the certificate for their clients.
@@ -30,7 +35,7 @@ impl Configuration {
             accounts: self.accounts.open(&self.base).map_err(anyhow::Error::msg)?,
             acceptor: acceptor.transpose().context("the certificate of the admin address")?,
             login_attempts: self.clients.login_attempts,
-            trusts_machine: self.trusts_machine,
+            trusts_machine: self.trusts_machine(),
             ports: Some(Box::new(move |view| own.port_access(Some(view)))),
         })
     }
@@ -44,6 +49,8 @@ impl Configuration {
             Exposure::open("act as a member, and so change all data")
         };
         let mut ports = vec![line(PEER, listened(PEER), peer)];
+        // The start refuses a login of the file beside an open peer port, but cannot refuse one in the data.
+        ports[0].warnings.extend(view.and_then(|view| self.peer_bypass(Some(view))));
         for front_end in FRONT_ENDS.iter().filter(|front_end| self.listen_on(front_end.name).is_some()) {
             let addresses: Vec<String> =
                 self.bindings(Port::of(front_end)).into_iter().map(|binding| binding.address).collect();
@@ -81,7 +88,7 @@ impl Configuration {
             Role::Reader => {
                 Exposure::new(Protection::Partial, "read the status, the names of all data, and the clients")
             }
-            Role::Monitor if self.trusts_machine => {
+            Role::Monitor if self.trusts_machine() => {
                 Exposure::new(protection, "read status and metrics; on this machine, do everything")
             }
             Role::Monitor => Exposure::new(protection, "read status and metrics"),
@@ -91,7 +98,7 @@ impl Configuration {
 
 fn line(name: &str, addresses: String, exposure: Exposure) -> PortAccess {
     let (port, address) = exposure.port.unwrap_or((name, addresses));
-    let is_local = address.split(',').all(|one| Address::read(one).is_some_and(|one| one.is_loopback()));
+    let is_local = are_loopback(&address);
     PortAccess {
         port: port.to_owned(),
         address,

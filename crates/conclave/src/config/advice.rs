@@ -177,7 +177,6 @@ pub(super) fn warnings(configuration: &Configuration) -> Vec<String> {
     found.extend(refused_all_the_same(configuration));
     found.extend(weak_isolation(configuration));
     found.extend(switched_off(configuration));
-    found.extend(bypassed_logins(configuration));
     found.extend(super::access_warnings(configuration));
     // Who votes, a member that joins is told by the others.
     if configuration.members.len().is_multiple_of(2) && !configuration.join {
@@ -236,26 +235,6 @@ fn switched_off(configuration: &Configuration) -> Vec<String> {
         }
     }
     found
-}
-
-/// Served protocols that share their data, of which only one has a login. The keys of a login are known by their names.
-fn bypassed_logins(configuration: &Configuration) -> Vec<String> {
-    let stated = common(configuration);
-    let has_login = |protocol: &str| match stated.get(&format!("{protocol}.authentication")) {
-        Some(value) => value == "true",
-        None => stated.keys().any(|key| key.starts_with(&format!("{protocol}.")) && key.ends_with("password_file")),
-    };
-    let served = FRONT_ENDS.iter().filter(|front_end| configuration.own().addresses.contains_key(front_end.name));
-    let sharing = served.filter_map(|front_end| Some((front_end.name, front_end.shared?.name)));
-    let (protected, open): (Vec<_>, Vec<_>) = sharing.partition(|(protocol, _)| has_login(protocol));
-    let warning = |(protocol, data): (&str, &str)| {
-        let (other, _) = protected.iter().find(|(_, shared)| *shared == data)?;
-        Some(format!(
-            "{other} requires a login, but {protocol} does not, and both change the {data}: \
-             set a password file in [{protocol}], or remove members.{protocol}"
-        ))
-    };
-    open.into_iter().filter_map(warning).collect()
 }
 
 /// Requests that one key allows and another one refuses.

@@ -23,6 +23,7 @@ const OWN_KEYS: &[&str] = &[
     ".tls_required",
     "etcd.tokens",
     "eureka.peers",
+    "registry.login_optional",
     "zookeeper.kerberos_principal",
     "zookeeper.read_only_mode",
     // The machine's cores, disk and network.

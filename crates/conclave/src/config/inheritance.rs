@@ -22,10 +22,14 @@ impl Configuration {
         if !self.console.listen.is_empty() && !self.console.is_tls_off {
             self.inherit_certificate("console");
         }
-        if self.stranger_role() < admin::Role::Operator {
+        if own.is_some() && self.stranger_role() < admin::Role::Operator {
             for front_end in FRONT_ENDS {
                 let ports = (front_end.access.exposure)(self.protocols.of(front_end), None);
-                if ports.first().is_some_and(|port| port.protection != Protection::Guarded) {
+                let is_guarded = ports.first().is_none_or(|port| port.protection == Protection::Guarded);
+                // A stated `local` may stand behind a proxy, which only the admin address tells from a local client.
+                let has_only_operators =
+                    self.trusts_machine() && !self.is_local_role_stated && self.is_on_loopback(front_end.name);
+                if !is_guarded && !has_only_operators {
                     self.default_to(front_end.name, "member_changes", Some("false".to_owned()));
                 }
             }

@@ -5,6 +5,7 @@
 
 mod access;
 mod advice;
+mod bypasses;
 mod edit;
 mod file;
 mod in_force;
@@ -60,10 +61,12 @@ pub(crate) struct Configuration {
     pub(crate) listen: Addresses,
     /// Further host names of the admin address, separated by commas.
     pub(crate) admin_hosts: Option<String>,
-    /// The role of clients of the admin address without a certificate. `None`: it follows from the TLS of the peers.
+    /// The role of clients of the admin address without a certificate. `None` stands for `auto` or `local`.
     pub(crate) anonymous_role: Option<admin::Role>,
-    /// Those on the member's machine are operators, and others monitors.
-    pub(crate) trusts_machine: bool,
+    /// That role is `local`: clients on the member's machine are operators, and others monitors.
+    pub(crate) is_local_role_stated: bool,
+    /// Protocols that share the registry may differ in whether they have a login.
+    pub(crate) is_registry_login_optional: bool,
     /// Named operators and readers.
     pub(crate) accounts: admin::AccountFiles,
     /// The audit log.
@@ -268,6 +271,16 @@ pub(crate) fn load_as(path: &Path, member: Option<&str>) -> Result<Loaded, Refus
     let text = settings::text::read(path).map_err(|problem| Refused(vec![format!("{shown}: {problem}")]))?;
     let named = Named { member, otherwise: std::env::var(MEMBER).ok().filter(|name| !name.is_empty()) };
     parse_as(path, &text, named)
+}
+
+/// The same for a member that is to start with the file. No port may then bypass a login.
+pub(crate) fn load_to_serve(path: &Path, member: Option<&str>) -> Result<Loaded, Refused> {
+    let loaded = load_as(path, member)?;
+    let refusals = loaded.configuration.access_refusals();
+    if refusals.is_empty() {
+        return Ok(loaded);
+    }
+    Err(Refused(refusals.iter().map(|problem| format!("{}: {problem}", path.display())).collect()))
 }
 
 /// Who this member is, from outside of its file.

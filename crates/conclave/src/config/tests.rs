@@ -336,23 +336,6 @@ fn a_protocol_without_an_address_is_off() {
 }
 
 #[test]
-fn a_login_for_only_one_of_two_protocols_with_shared_data_gets_a_warning() {
-    let warnings = |sections: &[&str]| load(&file("", &sections.join("\n"))).unwrap().warnings;
-    let nacos = "nacos = \"127.0.0.1:8848\"";
-    let eureka = "eureka = \"127.0.0.1:8761\"";
-    let login = "[nacos]\nadmin_password_file = \"p\"";
-    let password = "[eureka]\nuser = \"u\"\npassword_file = \"p\"";
-    let open = "nacos requires a login, but eureka does not, and both change the registry: \
-                set a password file in [eureka], or remove members.eureka";
-    assert_eq!(warnings(&[nacos, eureka, login]), [open]);
-    assert_eq!(warnings(&[nacos, eureka, "[nacos]\nauthentication = true"]), [open]);
-    assert!(warnings(&[nacos, eureka, password])[0].starts_with("eureka requires a login, but nacos does not"));
-    assert_eq!(warnings(&[nacos, login]), Vec::<String>::new());
-    assert_eq!(warnings(&[nacos, eureka, login, password]), Vec::<String>::new());
-    assert_eq!(warnings(&[nacos, eureka, login, "authentication = false"]), Vec::<String>::new());
-}
-
-#[test]
 fn pages_for_probes_have_any_number_of_addresses() {
     let read = |value: &str| load(&file("", &format!("[etcd]\nmetrics_listen = {value:?}")));
     let addresses = |value| read(value).unwrap().configuration.show("etcd.metrics_listen");
@@ -518,7 +501,7 @@ fn an_open_port_beside_a_guarded_one_gets_a_warning() {
     let warnings =
         |host: &str, sections: &str| load(&file("", sections).replace("127.0.0.1", host)).unwrap().warnings.join("\n");
     let guarded = "[zookeeper]\nrequired_schemes = \"x509\"";
-    assert!(warnings("10.0.0.1", guarded).starts_with("open ports beside guarded ones: peer, admin. "));
+    assert!(warnings("10.0.0.1", guarded).starts_with("open ports beside guarded ones: peer. "));
     assert_eq!([warnings("10.0.0.1", ""), warnings("127.0.0.1", guarded)], ["", ""]);
 }
 

@@ -92,7 +92,19 @@ impl Plan {
         settings.entry("ensemble".to_owned()).or_insert_with(name);
         let members = members.collect();
         let is_exposed = exposure.is_some();
-        Ok(Plan { folder: folder.path.clone(), members, notices, settings, is_exposed, _reserved: reserved })
+        let mut plan =
+            Plan { folder: folder.path.clone(), members, notices, settings, is_exposed, _reserved: reserved };
+        plan.accept_open_registry();
+        Ok(plan)
+    }
+
+    /// All protocols are served by default, so a test of one login must not need a second one.
+    fn accept_open_registry(&mut self) {
+        let first = &self.members[0];
+        let loaded = config::parse(&first.config, &self.configuration(first));
+        if loaded.is_ok_and(|loaded| loaded.configuration.registry_bypass().is_some()) {
+            self.settings.entry("registry.login_optional".to_owned()).or_insert_with(|| "true".to_owned());
+        }
     }
 
     /// Writes every member's configuration file, and reads it back as the member will.

@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &Arguments) -> anyhow::Result<()> {
 }
 
 async fn check(arguments: &Arguments) -> anyhow::Result<()> {
-    let new = config::load(&arguments.config)?.configuration;
+    let new = config::load_to_serve(&arguments.config, None)?.configuration;
     let Some(running) = read_unchecked(&arguments.running)? else { return Ok(()) };
     let ensemble = running.get("ensemble").and_then(toml::Value::as_str).unwrap_or_default();
     ensure!(

@@ -90,7 +90,7 @@ impl Probe {
 
 /// Makes all checks and prints the findings. Fails if one of them is an error.
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let configuration = Arc::new(config::load_as(&arguments.config, arguments.member.as_deref())?.configuration);
+    let configuration = Arc::new(config::load_to_serve(&arguments.config, arguments.member.as_deref())?.configuration);
     let mut findings = findings(probes(&configuration), &arguments.ignore, WITHIN).await;
     if let Some(backup) = arguments.import.filter(|_| !arguments.ignore.contains(&Check::Import)) {
         // As long as it takes to read the backup.

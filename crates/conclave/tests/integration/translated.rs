@@ -55,6 +55,30 @@ fn large_requests_get_room_in_all_limits() {
     }
 }
 
+#[test]
+fn a_translation_with_a_login_keeps_the_peer_port_as_open_as_it_was() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let sentinel = folder.path().join("sentinel.conf");
+    std::fs::write(&sentinel, "requirepass secret\nsentinel monitor m 10.0.0.9 6379 2\n").expect("it can be written");
+    let sentinel = format!("from-sentinel {} --host 10.0.0.1", sentinel.display());
+    let etcd = "from-etcd -- --name a --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380 \
+                --listen-peer-urls http://10.0.0.1:2380 --initial-advertise-peer-urls http://10.0.0.1:2380";
+    let certificates = "--listen-client-urls https://10.0.0.1:2379 --advertise-client-urls https://10.0.0.1:2379 \
+                        --cert-file c --key-file k --trusted-ca-file a --client-cert-auth";
+    let remedies = ["tls_optional = true", "tls_authorities = \"members.pem\"", "peer = \"127.0.0.1:7271\""];
+    for (command, expected) in [
+        (etcd.to_owned(), &[][..]),
+        (format!("{etcd} {certificates}"), &remedies[..1]),
+        (format!("{sentinel} --members 10.0.0.1,10.0.0.2,10.0.0.3"), &remedies[1..2]),
+        (sentinel, &remedies[2..]),
+    ] {
+        let file = translated(folder.path(), "m", &command.split(' ').collect::<Vec<_>>());
+        let text = std::fs::read_to_string(file).expect("it was written");
+        let found: Vec<&str> = remedies.into_iter().filter(|remedy| text.lines().any(|line| line == *remedy)).collect();
+        assert_eq!(found, expected, "{command}:\n{text}");
+    }
+}
+
 async fn put(address: &str, value: &str) {
     let attempt = async || Client::new(&[address]).put("k", value).await.ok();
     eventually(&format!("a write at {address}"), attempt).await;

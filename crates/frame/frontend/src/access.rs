@@ -24,6 +24,15 @@ pub enum Setup {
     Certificates(&'static [&'static str]),
 }
 
+/// The other ports of the member, as far as they limit what a protocol may allow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Surroundings {
+    /// The remedies, if strangers can act as members and no key accepts that. A new login would protect nothing then.
+    pub open_peer_port: Option<&'static str>,
+    /// The configuration gives another protocol a login.
+    pub has_other_login: bool,
+}
+
 /// Whether a port keeps strangers from users' data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection {
@@ -42,6 +51,8 @@ pub struct Exposure {
     pub port: Option<(&'static str, String)>,
     /// Their class.
     pub protection: Protection,
+    /// Some of its data or rights need credentials, so no other port may give them to a stranger.
+    pub has_login: bool,
     /// The end of the sentence "a stranger can".
     pub rights: &'static str,
     /// A sentence about a setting that lets more clients in than it seems to.
@@ -59,7 +70,8 @@ impl Exposure {
     /// The ports of `members.NAME`.
     #[must_use]
     pub const fn new(protection: Protection, rights: &'static str) -> Exposure {
-        Exposure { port: None, protection, rights, warning: None, open_step: None }
+        let has_login = matches!(protection, Protection::Guarded);
+        Exposure { port: None, protection, has_login, rights, warning: None, open_step: None }
     }
 
     /// A port on which a stranger has these rights.

@@ -12,7 +12,7 @@ use node::{Handle, Protocol};
 use settings::Section;
 use tokio::sync::watch::Receiver;
 
-use crate::access::AccessRules;
+use crate::access::{AccessRules, Surroundings};
 use crate::live::ImportStatus;
 use crate::live::load::LoadRules;
 use crate::sample::SampleClient;
@@ -128,6 +128,8 @@ pub struct OpenContext<'a> {
     pub ports: Vec<Port>,
     /// Whether the members encrypt what they say to each other.
     pub encrypted_peers: bool,
+    /// The access to the member's other ports.
+    pub surroundings: Surroundings,
     /// The listen addresses of the web console that have TLS.
     pub console: &'a [String],
 }

@@ -125,7 +125,8 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
     for address in &stated.metrics_listen {
         pages.push(bind(&Listen { address, key: "etcd.metrics_listen".to_owned() }).await?.named("metrics"));
     }
-    let options = EtcdOptions { encrypted_peers: opening.encrypted_peers, ..stated.clone() };
+    let options =
+        EtcdOptions { encrypted_peers: opening.encrypted_peers, surroundings: opening.surroundings, ..stated.clone() };
     let service = EtcdService::new(options, opening.base)?;
     Ok(Box::new(OpenedEtcd { service, ports: opening.ports, pages }))
 }

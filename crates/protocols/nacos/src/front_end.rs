@@ -102,9 +102,10 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         _ if listener.demands_certificates() => Exposure::CERTIFICATE,
         (Some(false), _) => Exposure::open(rights),
         _ if has_file || has_administrator == Some(true) => Exposure::PASSWORD,
-        (Some(true), None) => {
-            Exposure::new(Protection::Partial, "try passwords, or set that of the administrator if it has none")
-        }
+        (Some(true), None) => Exposure {
+            has_login: true,
+            ..Exposure::new(Protection::Partial, "try passwords, or set that of the administrator if it has none")
+        },
         (Some(true), Some(_)) => Exposure::open("set the password of the administrator"),
         (None, None) => {
             Exposure::new(Protection::Partial, "read and change everything, unless the data have an administrator")

@@ -158,6 +158,11 @@ fn exposure(section: &Section, state: Option<&state::State>) -> Vec<Exposure> {
         of(tls.client_authorities.is_some() && !tls.client_optional).at("zookeeper.tls_listen", address.clone())
     };
     let mut first = of(options.listener.demands_certificates());
+    // The first session brings the access list of one built-in node.
+    let has_access_lists =
+        state.is_some_and(|state| state.len(crate::tables::ACCESS) > 1) && !options.skip_access_lists;
+    first.has_login |=
+        has_access_lists || sasl_users.is_some() || digest_users.is_some() || kerberos_keytab_file.is_some();
     first.warning = section.values::<ZooKeeperSettings>().lockout().or(first.warning);
     [first].into_iter().chain(tls_listen.as_ref().map(secure)).collect()
 }
@@ -185,7 +190,6 @@ async fn open(opening: OpenContext<'_>) -> OpenResult {
     }
     let mut options = settings.options.clone();
     options.data_folder = opening.data.display().to_string();
-    options.encrypted_peers = opening.encrypted_peers;
     options.tls = options.listener.acceptor(FRONT_END.name, opening.base, &[])?;
     options.kerberos_keytab = settings.keytab(opening.base)?;
     if let Some(file) = &settings.sasl_users {

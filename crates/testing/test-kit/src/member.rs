@@ -54,8 +54,15 @@ impl Plan {
                 for (port, address) in planned.front_end.ports.iter().zip(&planned.addresses) {
                     ports.push(bind(&Listen::at(address)).await.expect("the port is free").named(port.name));
                 }
-                let opening =
-                    OpenContext { settings: &planned.settings, base, data: base, ports, encrypted_peers, console: &[] };
+                let opening = OpenContext {
+                    settings: &planned.settings,
+                    base,
+                    data: base,
+                    ports,
+                    encrypted_peers,
+                    surroundings: frontend::access::Surroundings::default(),
+                    console: &[],
+                };
                 opened.push((planned.front_end.open)(opening).await.expect("the settings are valid"));
             }
             let running = node::start(self.options.clone(), self.protocols.clone()).await.expect("the member starts");

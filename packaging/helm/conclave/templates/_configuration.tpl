@@ -36,10 +36,12 @@
 {{- range list "" ".svc" ".svc.cluster.local" }}{{ $hosts = append $hosts (print $name "-clients." $.Release.Namespace .) }}{{ end -}}
 {{- end -}}
 {{- $admin := dict "hosts" (join "," $hosts) -}}
+{{- $defaults := dict "admin" $admin -}}
 {{- if eq (include "conclave.peersMode" .) "off" -}}
 {{- /* A member with a certificate refuses the passwords that the others send in plain text. */ -}}
 {{- if $values.tls.clients }}{{ fail "tls.clients needs TLS between members: set tls.peers to generated" }}{{ end -}}
 {{- $_ := set $own "admin" (dict "operators_file" "/etc/conclave-peers/operators") -}}
+{{- $_ := set $defaults "peers" (dict "tls_optional" true) -}}
 {{- else -}}
 {{- $peers := dict "tls_certificate" "/etc/conclave-peers/tls.crt" "tls_key" "/etc/conclave-peers/tls.key" "tls_authorities" "/etc/conclave-peers/ca.crt" -}}
 {{- if $values.tls.peersOptional }}{{ $_ := set $peers "tls_optional" true }}{{ $_ := set $admin "anonymous_role" "local" }}{{ end -}}
@@ -67,6 +69,16 @@
 {{- end -}}
 {{- end -}}
 
+{{- /* Members refuse a login for only one of these two. Values with that choice stay valid, and `conclave status` names the open port. */ -}}
+{{- $logins := list -}}
+{{- range list "nacos" "eureka" }}{{ if has . $values.protocols -}}
+{{- $keys := get (default dict $values.config) . | default dict -}}
+{{- $password := ternary (eq (toString $keys.authentication) "true") (or $keys.admin_password_file $keys.password_file) (hasKey $keys "authentication") -}}
+{{- $certificate := and (or $values.tls.clientCertificates $keys.tls_client_authorities) (not (has $keys.tls_mode (list "off" "optional"))) (not $keys.tls_client_optional) -}}
+{{- $logins = append $logins (empty (or $password $certificate)) -}}
+{{- end }}{{ end -}}
+{{- if eq (len (uniq $logins)) 2 }}{{ $_ := set $defaults "registry" (dict "login_optional" true) }}{{ end -}}
+
 {{- /* Another data folder, for one, would start an empty cluster beside the data. */ -}}
 {{- $further := deepCopy (default dict $values.config) -}}
 {{- range $section, $keys := $further -}}
@@ -77,7 +89,7 @@
 {{- fail (printf "config.%s is set by the chart: remove it, and see values.yaml" $section) -}}
 {{- end -}}
 {{- end -}}
-{{- $all := mergeOverwrite (dict "admin" $admin) $further $own -}}
+{{- $all := mergeOverwrite $defaults $further $own -}}
 
 {{- range $key, $value := $all }}{{ if not (kindIs "map" $value) -}}
 {{ $key }} = {{ include "conclave.toml" $value }}

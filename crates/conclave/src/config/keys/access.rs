@@ -23,16 +23,16 @@ pub(super) const CHOICES: &[SettingKey<Configuration>] = &[
     key(
         "admin.anonymous_role",
         Kind::Choice(
-            |c| if c.trusts_machine { "local" } else { c.anonymous_role.map_or("auto", admin::Role::name) },
+            |c| if c.is_local_role_stated { "local" } else { c.anonymous_role.map_or("auto", admin::Role::name) },
             |c, word| {
                 c.anonymous_role = admin::Role::ALL.into_iter().find(|role| role.name() == word);
-                c.trusts_machine = word == "local";
+                c.is_local_role_stated = word == "local";
             },
             &["auto", "local", "monitor", "reader", "operator"],
         ),
         Presence::Default,
         "Role of clients of the admin address without a member's certificate or an account. `local` is `operator` on the member's machine, \
-         else `monitor`. `auto` is `monitor` if members require TLS or have accounts, else `operator`.",
+         else `monitor`. `auto` is `monitor` if members require TLS or have accounts, else `local`.",
     ),
 ];
 
@@ -51,4 +51,6 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     "tls.key": tls.key => OptionalText;
     /// CA file (PEM) for client certificates, for each protocol that inherits the certificate and names no such file.
     "tls.client_authorities": tls.client_authorities => OptionalText;
+    /// Start although only one of the protocols that share the registry has a login. The other's clients then bypass that login.
+    "registry.login_optional": is_registry_login_optional => Flag;
 };

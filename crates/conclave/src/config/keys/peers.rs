@@ -11,6 +11,6 @@ pub(super) const KEYS: &[SettingKey<Configuration>] = settings::keys! {
     "peers.tls_key": peers_tls.key => OptionalText;
     /// CA file (PEM) for the members' certificates. Every certificate of this CA can act as a member: sign nothing else with it.
     "peers.tls_authorities": peers_tls.client_authorities => OptionalText;
-    /// Accept members without TLS as well. Only for the time in which TLS is introduced.
+    /// Accept members without TLS as well. Each client of the peer port can then act as a member, and bypass all logins.
     "peers.tls_optional": peers_tls.client_optional => Flag;
 };

@@ -175,6 +175,9 @@ impl<'a> Document<'a> {
         }
         let addresses = self.addresses();
         self.keep_new_ports_closed(&addresses);
+        if self.schema.has_peer_bypass(&self.text(&addresses)) {
+            self.close_or_accept_peer_port();
+        }
         if !Path::new(&self.data).starts_with(UNIT_FOLDER) {
             self.remarks.push(format!(
                 "data = {}: the systemd unit cannot write there. Use {UNIT_FOLDER}, or give the folder to the user conclave",
@@ -189,6 +192,32 @@ impl<'a> Document<'a> {
         let checked = self.schema.check(&text);
         checked.map_err(|problems| format!("the translated configuration is invalid: {problems}"))?;
         Ok(text)
+    }
+
+    /// Gives the members certificates for each other, because the original's servers demanded credentials of each other.
+    pub fn require_peer_tls(&mut self, because: &str) {
+        let name = self.member.clone();
+        self.put("peers.tls_certificate", &format!("{name}.pem"));
+        self.put("peers.tls_key", &format!("{name}.key"));
+        self.put("peers.tls_authorities", "members.pem");
+        self.remarks.push(format!(
+            "{because}, so members need certificates for each other. Create {name}.pem, {name}.key and members.pem beside this \
+             file: see \"TLS between members\" in security.md"
+        ));
+    }
+
+    /// A single member needs no peer port. Several keep it as open as it was between the original's servers.
+    fn close_or_accept_peer_port(&mut self) {
+        let remark = if let [only] = &self.members[..] {
+            let closed = Address::on(LOOPBACK_HOST, only.peer.port);
+            self.put("listen.peer", &closed.to_string());
+            format!("listen.peer = {closed}: open to this machine only")
+        } else {
+            self.put("peers.tls_optional", "true");
+            "peers.tls_optional = true: as before, each client of the port between servers bypasses the login"
+                .to_owned()
+        };
+        self.remarks.push(format!("{remark}. See \"TLS between members\" in security.md"));
     }
 
     /// The ports that a member has beside the one for its peers.

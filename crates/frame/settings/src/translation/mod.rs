@@ -52,6 +52,11 @@ pub trait Schema: Sync {
     /// # Errors
     /// All that is wrong with it.
     fn check(&self, text: &str) -> Result<(), String>;
+
+    /// Whether the peer port of this configuration bypasses a login, so that a member refuses to start.
+    fn has_peer_bypass(&self, _text: &str) -> bool {
+        false
+    }
 }
 
 /// The port of a member for the clients of one protocol.

@@ -49,6 +49,11 @@ passed_on! {
             request: Request<pb::AuthEnableRequest>,
         ) -> Result<Response<pb::AuthEnableResponse>, Status> {
             let caller = self.caller(&request)?;
+            if let Some(remedies) = self.options.surroundings.open_peer_port {
+                return Err(Status::failed_precondition(format!(
+                    "etcdserver: the peer port has no TLS, so its clients would bypass the authentication: {remedies}"
+                )));
+            }
             self.submit(&caller, &EnableAuth { secret: passwords::secret()?.to_vec() }).await
         }
 

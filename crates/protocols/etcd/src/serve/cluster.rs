@@ -96,14 +96,23 @@ impl Shared {
     /// In etcd the right to change members ends at etcd's data. Here it reaches all protocols.
     fn permit_change<T>(&self, request: &Request<T>) -> Result<Audit, Status> {
         let audit = self.administer(request)?;
-        if self.options.member_changes == Some(false) && self.caller(request)?.user.is_empty() {
-            audit.end(Outcome::Denied);
-            return Err(Status::permission_denied(
-                "etcdserver: permission denied: a change of members needs the user root after `etcdctl auth enable`, \
-                 or etcd.member_changes = true. Or use `conclave member`",
-            ));
+        if self.options.member_changes != Some(false) {
+            return Ok(audit);
         }
-        Ok(audit)
+
+        // Without certificates, the first client can make itself root. A member that it adds would get the other protocols' data.
+        let needed = if self.options.surroundings.has_other_login && !self.options.listener.demands_certificates() {
+            "client certificates, because another protocol has a login"
+        } else if self.caller(request)?.user.is_empty() {
+            "the user root after `etcdctl auth enable`"
+        } else {
+            return Ok(audit);
+        };
+        audit.end(Outcome::Denied);
+        Err(Status::permission_denied(format!(
+            "etcdserver: permission denied: a change of members needs {needed}, or etcd.member_changes = true. \
+             Or use `conclave member`"
+        )))
     }
 
     async fn change(&self, audit: Audit, change: MembershipChange) -> Result<Changed, Status> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use frontend::ListenerSettings;
+use frontend::access::Surroundings;
 use settings::{GIB, KIB, MIB, milliseconds, seconds};
 
 settings::section! {
@@ -14,6 +15,8 @@ settings::section! {
         listener: ListenerSettings = ListenerSettings::new(1_572_864);
         /// Members encrypt what they say to each other, so the addresses that clients are told begin with `https`.
         encrypted_peers: bool = false;
+        /// The access to the member's other ports.
+        surroundings: Surroundings = Surroundings::default();
     }
     pub(super) const KEYS: "etcd" in EtcdOptions[] {
         /// Clients may change the members of the cluster while etcd's authentication is off. That affects all protocols.

@@ -33,7 +33,15 @@ fn described(stated: &[(&str, &str)]) -> Section {
 }
 
 fn opening<'a>(settings: &'a Section, base: &'a Path, ports: Vec<Port>) -> OpenContext<'a> {
-    OpenContext { settings, base, data: base, ports, encrypted_peers: false, console: &[] }
+    OpenContext {
+        settings,
+        base,
+        data: base,
+        ports,
+        encrypted_peers: false,
+        surroundings: frontend::access::Surroundings::default(),
+        console: &[],
+    }
 }
 
 /// Serves the member a second time, as the program does it.

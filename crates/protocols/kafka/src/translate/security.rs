@@ -115,12 +115,5 @@ pub(super) fn peers(listener: &Listener, document: &mut Document<'_>) {
         return;
     }
     // Not the listener's files: its authorities sign the certificates of brokers and tools too.
-    let name = document.member.clone();
-    document.put("peers.tls_certificate", &format!("{name}.pem"));
-    document.put("peers.tls_key", &format!("{name}.key"));
-    document.put("peers.tls_authorities", "members.pem");
-    document.remarks.push(format!(
-        "The controllers guarded their quorum, so members need certificates for each other. Create {name}.pem, {name}.key and \
-         members.pem beside this file: see \"TLS between members\" in security.md"
-    ));
+    document.require_peer_tls("The controllers guarded their quorum");
 }

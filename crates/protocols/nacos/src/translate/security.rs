@@ -31,7 +31,7 @@ pub(super) fn translate(
     let is_authenticated = authentication(settings, logins, document);
     previous_key(settings, is_authenticated, now_milliseconds, document);
     let is_encrypted = encryption(settings, document);
-    if (is_authenticated || is_encrypted) && document.members.len() > 1 {
+    if is_encrypted && !is_authenticated && document.members.len() > 1 {
         document.remarks.push(
             "members.peer accepts any client until you set peers.tls_certificate, peers.tls_key and peers.tls_authorities"
                 .to_owned(),

@@ -99,6 +99,11 @@ pub(crate) fn translate(arguments: &Arguments, schema: &dyn Schema) -> Result<St
     let has_password = users::translate(&lines, &settings, &mut document)?;
     members::translate(&lines, &settings, arguments, has_password, &mut document)?;
     encryption::translate(&lines, &settings, &mut document)?;
+    let has_remote_peers =
+        document.members.len() > 1 && document.members.iter().any(|member| !member.peer.is_loopback());
+    if has_password && has_remote_peers && !document.has("peers.tls_certificate") {
+        document.require_peer_tls("The Sentinels demanded a password of each other");
+    }
     if let Some(setting) = settings.get("maxclients") {
         document.set("sentinel.connections", &setting.value, setting);
     }

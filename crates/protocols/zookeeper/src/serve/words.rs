@@ -23,7 +23,7 @@ pub const WORDS: [&str; 20] = [
 /// The words that show paths or sessions, or change something. No client can authenticate before a word.
 const PRIVATE_WORDS: [&str; 7] = ["cons", "crst", "dump", "srst", "stmk", "wchc", "wchp"];
 
-/// In `zookeeper.words`: all words, but for the private ones on a member that is secured.
+/// In `zookeeper.words`: all words but the private ones.
 pub(crate) const AUTO: &str = "auto";
 
 /// What `zookeeper.words` may list.
@@ -61,8 +61,7 @@ pub(super) fn is_large(word: impl AsRef<[u8]>) -> bool {
 /// Whether a word is answered here. As with the real server, two are answered on any whitelist: `zkServer.sh status` asks for
 /// `srvr`, and clients that allow a server which can only be read look for one that is more by `isro`.
 pub(crate) fn is_allowed(options: &ZooKeeperOptions, word: &str) -> bool {
-    let is_secured = options.encrypted_peers || !options.required_schemes.is_empty();
-    let is_automatic = options.words.contains(AUTO) && !(is_secured && PRIVATE_WORDS.contains(&word));
+    let is_automatic = options.words.contains(AUTO) && !PRIVATE_WORDS.contains(&word);
     word == "srvr" || (word == "isro" && options.read_only_mode) || is_automatic || options.words.contains(word)
 }
 

@@ -37,8 +37,6 @@ settings::section! {
         };
         /// Bytes of the unanswered requests of one connection. Beyond it the connection is not read. One request always fits.
         outstanding_bytes: usize = 4 << 20;
-        /// Whether the members use TLS between each other.
-        encrypted_peers: bool = false;
         /// The digests, as `user:hash`, that satisfy `required_schemes` beside `super_digest`. By default every digest does, as in
         /// the real server.
         digest_users: Option<Reloaded<BTreeSet<String>>> = None;
@@ -83,7 +81,7 @@ settings::section! {
         keeper_answer_bytes: usize = 64 << 20 => Bytes(KIB, GIB);
         // `srvr` is always allowed, and `isro` with a read-only mode.
         /// Allowed four-letter words (`4lw.commands.whitelist`), separated by commas; `*` allows all.
-        /// `auto` allows all, but with TLS between members or `required_schemes` not cons, crst, dump, srst, stmk, wchc and wchp.
+        /// `auto` allows all but cons, crst, dump, srst, stmk, wchc and wchp.
         words: BTreeSet<String> = BTreeSet::from([crate::serve::AUTO.to_owned()]) => Words(&WORD_CHOICES);
         /// Linearizable reads, as if a `sync` preceded each read.
         linearizable_reads: bool = false => Flag;

@@ -202,6 +202,7 @@ async fn a_port_that_requires_authentication_takes_only_known_users() {
         digest_users: Some(BTreeSet::from(["user:smGaoVKd/cQkjm7b88GyorAUz20=".to_owned()]).into()),
         sasl_users: BTreeMap::from([("bob".to_owned(), vec!["secret".to_owned()])]).into(),
         super_digest: Some(SUPER_DIGEST.to_owned()),
+        words: ZooKeeperOptions::default().words,
         ..patient_options()
     };
     let member = Member::start(options).await;

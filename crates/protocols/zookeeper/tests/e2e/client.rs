@@ -29,7 +29,8 @@ pub(crate) const EPHEMERAL: i32 = 1;
 
 /// The options of [`test_kit::PATIENT`].
 pub(crate) fn patient_options() -> ZooKeeperOptions {
-    ZooKeeperOptions { receive_timeout: PATIENT_TIMEOUT, ..ZooKeeperOptions::default() }
+    let words = conclave_zookeeper::WORDS.map(str::to_owned).into();
+    ZooKeeperOptions { receive_timeout: PATIENT_TIMEOUT, words, ..ZooKeeperOptions::default() }
 }
 
 /// An ensemble of one, with a front end.

@@ -23,16 +23,15 @@ fn section(stated: &[(&str, &str)]) -> Section {
 }
 
 async fn open(settings: &Section, base: &Path, ports: Vec<Port>) -> Result<Box<dyn OpenedFrontEnd>, String> {
-    open_among(false, settings, base, ports).await
-}
-
-async fn open_among(
-    encrypted_peers: bool,
-    settings: &Section,
-    base: &Path,
-    ports: Vec<Port>,
-) -> Result<Box<dyn OpenedFrontEnd>, String> {
-    let opening = OpenContext { settings, base, data: base, ports, encrypted_peers, console: &[] };
+    let opening = OpenContext {
+        settings,
+        base,
+        data: base,
+        ports,
+        encrypted_peers: false,
+        surroundings: frontend::access::Surroundings::default(),
+        console: &[],
+    };
     (FRONT_END.open)(opening).await.map_err(|error| error.to_string())
 }
 
@@ -96,32 +95,25 @@ async fn files_that_cannot_be_used_are_named() {
 }
 
 /// Serves these settings beside a member, until the sender is dropped.
-async fn served(
-    member: &Member,
-    stated: &[(&str, &str)],
-    base: &Path,
-    encrypted_peers: bool,
-) -> (SocketAddr, watch::Sender<bool>) {
+async fn served(member: &Member, stated: &[(&str, &str)], base: &Path) -> (SocketAddr, watch::Sender<bool>) {
     let port = bind(&Listen::at("127.0.0.1:0")).await.unwrap();
     let address = port.local_addr().unwrap();
-    let opened = open_among(encrypted_peers, &section(stated), base, vec![port]).await.unwrap();
+    let opened = open(&section(stated), base, vec![port]).await.unwrap();
     let (stop, stopped) = watch::channel(false);
     tokio::spawn(opened.serve(member.running.handle(), stopped).unwrap().work);
     (address, stop)
 }
 
 #[tokio::test]
-async fn a_secured_member_shows_paths_and_sessions_only_by_words_that_are_listed() {
+async fn a_member_shows_paths_and_sessions_only_by_words_that_are_listed() {
     let member = Member::start(patient_options()).await;
     let private = ["cons", "crst", "dump", "srst", "stmk", "wchc", "wchp"];
-    for (stated, encrypted_peers, expected) in [
-        (&[][..], false, &[][..]),
-        (&[], true, &private),
-        (&[("zookeeper.required_schemes", "sasl")], false, &private),
-        (&[("zookeeper.words", "auto,cons")], true, &private[1..]),
-        (&[("zookeeper.words", "*")], true, &[]),
+    for (stated, expected) in [
+        (&[][..], &private[..]),
+        (&[("zookeeper.words", "auto,cons")], &private[1..]),
+        (&[("zookeeper.words", "*")], &[]),
     ] {
-        let (address, _stop) = served(&member, stated, Path::new("/"), encrypted_peers).await;
+        let (address, _stop) = served(&member, stated, Path::new("/")).await;
         let mut refused = Vec::new();
         for word in WORDS {
             let mut raw = Raw { socket: TcpStream::connect(address).await.unwrap() };
@@ -131,7 +123,7 @@ async fn a_secured_member_shows_paths_and_sessions_only_by_words_that_are_listed
                 refused.push(word);
             }
         }
-        assert_eq!(refused, expected, "{stated:?}, TLS between members: {encrypted_peers}");
+        assert_eq!(refused, expected, "{stated:?}");
     }
 }
 
@@ -145,7 +137,7 @@ async fn with_a_list_of_digest_users_an_invented_password_is_refused() {
         ("zookeeper.digest_users", "users"),
         ("zookeeper.super_digest", "super:xQJmxLMiHGwaqBvst5y6rkB6HQs="),
     ];
-    let (address, _stop) = served(&member, &stated, folder.path(), false).await;
+    let (address, _stop) = served(&member, &stated, folder.path()).await;
     for (credentials, code) in [("ada:invented", -124), ("eve:secret", -124), ("ada:secret", 0), ("super:admin", 0)] {
         let raw = Raw { socket: TcpStream::connect(address).await.unwrap() };
         let mut client = Client::establish(raw, 40_000, 0, [0; 16]).await;

@@ -73,6 +73,8 @@ func configuration(p plan, member int) string {
 	}
 	if p.isSecure {
 		lines = append(lines, tlsSettings(member)...)
+	} else {
+		lines = append(lines, "admin.anonymous_role = 'operator'")
 	}
 	if p.hasSmallLog {
 		lines = append(lines, "etcd.max_request_bytes = '32KiB'", "limits.request_bytes = '64KiB'", "limits.change_bytes = '128KiB'", "limits.entry_bytes = '64KiB'")

@@ -46,7 +46,7 @@ pub(crate) fn configuration(rendered: &str) -> String {
     block.lines().flat_map(|line| [line.strip_prefix("    ").unwrap(), "\n"]).collect()
 }
 
-fn value_sets() -> [Value; 7] {
+fn value_sets() -> [Value; 9] {
     let all = ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka", "sentinel", "redis"];
     let on = json!({ "enabled": true, "labels": { "release": "prometheus" } });
     [
@@ -60,6 +60,8 @@ fn value_sets() -> [Value; 7] {
             "recipients": [conclave_e2e::s3::RECIPIENT] }, "config": { "backup": { "keep": "24h" } } }),
         json!({ "stopped": true, "backup": { "url": "s3://bucket/b", "roleArn": "arn:aws:iam::1:role/b", "region": "eu-west-1" },
             "restore": { "from": "s3://bucket/a", "at": 100_000_000_000_u64, "identitySecret": "key", "pod": 2 } }),
+        json!({ "protocols": all, "tls": { "peers": "off" }, "config": { "nacos": { "authentication": true }, "peers": { "tls_optional": true } } }),
+        json!({ "protocols": all, "config": { "eureka": { "user": "app", "password_file": "/etc/conclave-secrets/logins/eureka" } } }),
         json!({ "secrets": ["logins"], "config": { "limits": { "history_revisions": 20_000_000 }, "etcd": { "member_changes": false },
             "admin": { "hosts": "console.example.org", "readers_file": "/etc/conclave-secrets/logins/readers" } } }),
     ]

@@ -64,6 +64,7 @@ mod sentinel;
 mod status;
 mod storage;
 mod storm;
+mod strangers;
 mod systemd;
 mod translated;
 mod tutorials;

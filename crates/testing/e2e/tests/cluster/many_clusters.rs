@@ -107,7 +107,8 @@ fn an_open_admin_address_is_a_problem_once_etcd_demands_logins() {
     let file = folder.path().join("m1.toml");
     let member = format!("id = 1, name = \"m1\", peer = {peer:?}, etcd = {etcd:?}, admin = {address:?}");
     let everywhere = address.replace("127.0.0.1", "0.0.0.0");
-    let keys = format!("listen.admin = {everywhere:?}\nmembers = [{{ {member} }}]");
+    let keys =
+        format!("listen.admin = {everywhere:?}\nadmin.anonymous_role = \"operator\"\nmembers = [{{ {member} }}]");
     std::fs::write(&file, format!("ensemble = \"open\"\nmember = \"m1\"\ndata = \"data\"\n{keys}\n")).unwrap();
     let _member = serve(&file);
     wait_until("a ready member", || admin::get(&address, "/health").is_ok_and(|(code, _)| code == 200));

@@ -18,6 +18,9 @@ pub(crate) const ADMIN_PORT: u16 = 7281;
 const SMALL_SEGMENTS: &str =
     "limits.segment_bytes = \"1MiB\"\nlimits.change_bytes = \"64KiB\"\nlimits.entry_bytes = \"64KiB\"";
 
+/// The lab gives its orders from a host of its own.
+const OPEN_ADMIN: &str = "admin.anonymous_role = \"operator\"";
+
 /// Starts three members that serve these protocols.
 pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyhow::Result<()> {
     let mut shared: Vec<String> = systems.iter().map(|system| system.settings.to_owned()).collect();
@@ -30,7 +33,7 @@ pub(super) fn start(lab: &mut Lab, systems: &[&System], settings: &str) -> anyho
     for host in MEMBERS {
         let file = lab.file(host, "toml");
         let own = format!("ensemble = \"lab\"\nmember = \"{host}\"\ndata = \"{host}/data\"");
-        std::fs::write(&file, format!("{own}\n{SMALL_SEGMENTS}\n{settings}\n{}\n", shared.join("\n")))?;
+        std::fs::write(&file, format!("{own}\n{SMALL_SEGMENTS}\n{OPEN_ADMIN}\n{settings}\n{}\n", shared.join("\n")))?;
         run(Command::new(binary()).args(["config", "check", "--config"]).arg(&file), "")?;
         lab.install(host, Command::new(binary().canonicalize()?).args(["serve", "--config"]).arg(file))?;
     }

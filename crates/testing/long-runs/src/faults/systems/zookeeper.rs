@@ -22,7 +22,7 @@ const PORT: u16 = 2181;
 pub(super) const SYSTEM: System = System {
     name: "zookeeper",
     port: PORT,
-    settings: "",
+    settings: "zookeeper.words = \"auto,cons\"",
     original: Some(Coordinators { start, leader }),
     workload: |lab, _| Ok(store::start::<ZooKeeper>(lab, "zookeeper")),
     engines: Engines::None,
