@@ -40,6 +40,7 @@ fn replace_and_go_back(release: Release) {
 
     cluster.lead(3);
     step(&cluster, "new-leader", 2, 3);
+    assert_eq!(cluster.peer_protocol(1), 11, "a new leader raises the cluster to the base level, and no further");
 
     cluster.replace(2, TODAY);
     cluster.lead(1);
