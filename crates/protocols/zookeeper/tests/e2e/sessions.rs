@@ -67,6 +67,11 @@ async fn a_member_that_the_leader_does_not_hear_closes_a_connection_before_its_s
     let mut waiter = leader.client().await;
     let mut holder = unheard.client_for(2000).await;
     assert_eq!(holder.call(CREATE, &create("/lock", EPHEMERAL)).await.code, 0);
+    // A read may miss the write of another member's client.
+    test_kit::eventually("the waiter sees the lock", async || {
+        waiter.call(EXISTS, &with_watch("/lock", false)).await.code == 0
+    })
+    .await;
 
     relays.iter().for_each(Relay::fall_silent);
     loop {
