@@ -70,6 +70,8 @@ pub struct Status {
     pub election_allowance_milliseconds: u64,
     /// The known reason why this member reaches no leader: a peer's refusal, or the wait before a bootstrap.
     pub obstacle: Option<String>,
+    /// The reason why this empty member refuses peers that know no ensemble: a backup may hold their data.
+    pub bootstrap_veto: Option<String>,
     /// The reason why `leader` is `None` although a member leads, as a sentence.
     pub stall: Option<String>,
     /// The faults that this member sees in itself, and as leader in its followers.

@@ -74,6 +74,7 @@ pub(crate) fn leading() -> Status {
         diverged: false,
         loss: None,
         obstacle: None,
+        bootstrap_veto: None,
         stall: None,
         findings: Vec::new(),
         can_read: true,

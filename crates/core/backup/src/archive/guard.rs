@@ -35,8 +35,8 @@ fn obstacle(place: &Place, holds_backup: io::Result<bool>) -> Option<String> {
     match holds_backup {
         Ok(false) => None,
         Ok(true) => Some(format!(
-            "no new cluster is bootstrapped: {place} holds a backup, and this member has no data. If a member with data is down, start it. \
-             If all data are lost, stop the members and run `conclave restore --from {place}`. For an empty cluster, set bootstrap.ignore_backup = true"
+            "no new cluster is bootstrapped: {place} holds a backup, and its member has no data. If a member with data is down, start it. \
+             If all data are lost, stop the members and run `conclave restore` with their backups. For an empty cluster, set bootstrap.ignore_backup = true"
         )),
         Err(error) => Some(format!(
             "no new cluster is bootstrapped: cannot check {place} for a backup: {error}. Repair the access, or set \

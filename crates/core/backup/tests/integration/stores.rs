@@ -253,7 +253,7 @@ async fn an_existing_backup_blocks_a_bootstrap_and_can_be_restored_to_the_blocke
     assert!(check_target(&first, &protocols()).is_err(), "a folder with data is refused");
 
     let running = start(second.clone(), protocols(), Some(store.options())).await.unwrap();
-    wait_for_status(&running.handle(), "the reason", says("`conclave restore --from s3://bucket`")).await;
+    wait_for_status(&running.handle(), "the reason", says("s3://bucket holds a backup")).await;
     assert!(check_target(&second, &protocols()).is_err(), "a running member's folder is refused");
     running.stop().await;
     let restored = restore_archive(&store.root(), &protocols(), None, Until::Newest).unwrap();

@@ -183,13 +183,34 @@ fn a_member_without_data_starts_no_empty_cluster_beside_its_backup_folder() {
     admin::ask_until(&member.admin, "a backup", |report| report["backup"]["snapshots"].as_u64() > Some(0)).unwrap();
 
     start_empty();
-    let is_decided =
-        |report: &Value| report["can_commit"] == true || report.to_string().contains("conclave restore --from");
+    let is_decided = |report: &Value| report["can_commit"] == true || report.to_string().contains("conclave restore");
     assert_eq!(admin::ask_until(&member.admin, "the check of the backup", is_decided).unwrap()["term"], 0);
 
     config.write_all(b"[bootstrap]\nignore_backup = true\n").unwrap();
     start_empty();
     ensemble.leader_known_by("m1").unwrap();
+}
+
+#[test]
+fn the_backup_of_one_member_keeps_all_from_starting_an_empty_cluster() {
+    const ALL: [&str; 3] = ["m1", "m2", "m3"];
+    let mut ensemble = Ensemble::start(3).unwrap();
+    let members = ensemble.members().to_vec();
+    let mut config = OpenOptions::new().append(true).open(&members[0].config).unwrap();
+    config.write_all(b"\n[backup]\nfolder = \"copies\"\n").unwrap();
+    ensemble.kill("m1").unwrap();
+    ensemble.restart_together(&["m1"]).unwrap();
+    admin::ask_until(&members[0].admin, "a backup", |report| report["backup"]["snapshots"].as_u64() > Some(0)).unwrap();
+
+    for member in &members {
+        ensemble.kill(&member.name).unwrap();
+        std::fs::remove_dir_all(&member.data).unwrap();
+    }
+    ensemble.restart_together(&ALL).unwrap();
+    let is_decided = |report: &Value| report["can_commit"] == true || report.to_string().contains("holds a backup");
+    for member in &members[1..] {
+        assert_eq!(admin::ask_until(&member.admin, "the veto of m1", is_decided).unwrap()["term"], 0);
+    }
 }
 
 #[test]

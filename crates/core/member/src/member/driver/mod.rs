@@ -203,6 +203,7 @@ impl Member {
             diverged,
             loss: consensus.conflict().or(self.repair.log.loss()),
             election_allowance_milliseconds: consensus.allowance_milliseconds(environment),
+            bootstrap_veto: cluster.bootstrap.veto(environment, consensus, machine, &cluster.state),
             obstacle: if reaches_leader {
                 None
             } else {

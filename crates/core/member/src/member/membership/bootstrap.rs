@@ -98,6 +98,7 @@ impl Bootstrap {
         obstacle: Option<String>,
     ) {
         let before = std::mem::replace(&mut self.backup, obstacle);
+        environment.status_due = true;
         let is_new = |reason: &String| before.as_ref() != Some(reason) && self.have_data.is_empty();
         if let Some(line) = self.backup_obstacle(environment, consensus, machine, membership_state).filter(is_new) {
             environment.diary.note(DiaryKind::Membership, line);
@@ -117,6 +118,21 @@ impl Bootstrap {
             .as_ref()
             .filter(|_| membership_state.is_founder(environment, consensus, machine) && !is_restored())
             .cloned()
+    }
+
+    /// The reason with which this member refuses other empty members. They may have no backup of their own, and would take its
+    /// connection for consent. A peer with data stops them anyway.
+    pub(in crate::member) fn veto(
+        &self,
+        environment: &Environment,
+        consensus: &Consensus,
+        machine: &StateMachine,
+        membership_state: &MembershipState,
+    ) -> Option<String> {
+        if !self.have_data.is_empty() {
+            return None;
+        }
+        self.backup_obstacle(environment, consensus, machine, membership_state)
     }
 
     /// Names the members that are still silent after `bootstrap.wait`.
@@ -198,6 +214,9 @@ impl Bootstrap {
         machine: &StateMachine,
         membership_state: &MembershipState,
     ) -> Option<String> {
+        if let Some(reason) = self.veto(environment, consensus, machine, membership_state) {
+            return Some(reason);
+        }
         let is_wanted =
             |peer: &NodeId| !connections.is_connected(*peer) && is_refusal_relevant(environment, consensus, *peer);
         if let Some((peer, reason)) = self.refusals.iter().find(|(peer, _)| is_wanted(peer)) {
@@ -209,9 +228,6 @@ impl Bootstrap {
         let have_data = names(environment, self.have_data.iter().copied());
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
-        }
-        if let Some(reason) = self.backup_obstacle(environment, consensus, machine, membership_state) {
-            return Some(reason);
         }
         let key = if environment.options.limits.bootstrap_waits_for_all() {
             "bootstrap.require_all"

@@ -140,6 +140,8 @@ pub(super) enum HandshakeError {
          start it with an empty data folder", id_of(*own), own.0, number.0
     )]
     Numbered { own: NodeId, number: NodeId },
+    #[error("{0}")]
+    Veto(String),
     #[error("this member was removed from the cluster: {0}")]
     Expelled(String),
     #[error("connection refused by the peer: {0}")]

@@ -80,6 +80,9 @@ impl Transport {
                 _ => problem,
             });
         }
+        if !has_data && let Some(reason) = self.shared.status.borrow().bootstrap_veto.clone() {
+            return Err(HandshakeError::Veto(reason));
+        }
         Ok(handshake)
     }
 
@@ -121,7 +124,7 @@ impl Transport {
         Ok(self.peer(handshake.from).expect("the peer was just added"))
     }
 
-    /// Logs the refusal, and sends it to the dialler. `first` selects the response codes of the oldest release.
+    /// Logs the refusal, and sends it to the dialler.
     pub(super) async fn refuse(&self, stream: &mut MaybeTls, problem: HandshakeError) -> Result<(), HandshakeError> {
         if is_part_of_a_join(&problem) || !self.refusals.allows(Instant::now()) {
             debug!("peer refused: {problem}");
@@ -137,7 +140,7 @@ impl Transport {
 /// numbers (see `member::numbering`).
 fn is_part_of_a_join(problem: &HandshakeError) -> bool {
     match problem {
-        HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } => true,
+        HandshakeError::NotAMember(_) | HandshakeError::Numbered { .. } | HandshakeError::Veto(_) => true,
         HandshakeError::WrongMember { handshake, own, ensemble } => {
             handshake.ensemble == *ensemble && id_of(handshake.to) == id_of(*own)
         }
