@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use access::{table as access_table, warnings as access_warnings};
 pub(crate) use admin::{ADMIN, PEER};
@@ -39,6 +40,9 @@ pub(crate) use sizing::Need;
 
 use crate::protocols::components;
 use crate::scopes::ClientLimits;
+
+/// Members with data call a lost peer twice a second. Other machines cannot call a peer port on loopback.
+const BOOTSTRAP_LISTEN: Duration = Duration::from_secs(2);
 
 /// Everything one member is told.
 #[derive(Clone, Debug, Default)]
@@ -204,6 +208,7 @@ impl Configuration {
             data: self.data_folder(),
             timing: self.timing,
             limits: node::Limits {
+                bootstrap_listen: if self.is_on_loopback(PEER) { Duration::ZERO } else { BOOTSTRAP_LISTEN },
                 protocol_quotas: self.protocol_quotas(),
                 served_protocols: crate::deferred_start::served(self).count(),
                 ..self.adaptive_limits()

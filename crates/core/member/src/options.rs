@@ -176,6 +176,8 @@ pub struct Limits {
     pub bootstrap_wait: Duration,
     /// No ensemble is bootstrapped before all listed members have answered.
     pub bootstrap_requires_all: bool,
+    /// An empty member first listens for this time, so that members with data can call although its file does not list them.
+    pub bootstrap_listen: Duration,
     /// No ensemble is bootstrapped before [`Archived::Checked`](crate::Archived::Checked) allows it.
     pub bootstrap_checks_backup: bool,
     /// A member with an empty data folder asks the leader to add it: see [`crate::join`]. It implies
@@ -266,6 +268,7 @@ impl Default for Limits {
             upgrade_settle: Duration::from_secs(86_400),
             bootstrap_wait: Duration::from_secs(5),
             bootstrap_requires_all: true,
+            bootstrap_listen: Duration::ZERO,
             bootstrap_checks_backup: false,
             auto_join: false,
             replace_after: Duration::from_secs(10),

@@ -24,6 +24,8 @@ use crate::{Batch, DiaryKind, Now, id_of};
 pub(in crate::member) struct Bootstrap {
     /// The end of [`Limits::bootstrap_wait`](crate::Limits::bootstrap_wait). `None` once it has passed.
     waits_until: Option<Monotonic>,
+    /// The end of [`Limits::bootstrap_listen`](crate::Limits::bootstrap_listen). `None` once it has passed.
+    listens_until: Option<Monotonic>,
     /// Members that were connected since the start.
     answered: BTreeSet<NodeId>,
     /// The IDs of the members that have data. Their member numbers may differ from those in the configuration.
@@ -36,7 +38,9 @@ pub(in crate::member) struct Bootstrap {
 
 impl Bootstrap {
     pub(super) fn new(now: Now, limits: &crate::Limits) -> Bootstrap {
+        let listen = limits.bootstrap_listen;
         Bootstrap {
+            listens_until: (!listen.is_zero()).then(|| now.monotonic().saturating_add(Duration::from(listen))),
             waits_until: Some(now.monotonic().saturating_add(Duration::from(limits.bootstrap_wait))),
             answered: BTreeSet::new(),
             have_data: BTreeSet::new(),
@@ -144,6 +148,7 @@ impl Bootstrap {
         membership_state: &MembershipState,
         now: Now,
     ) {
+        self.listens_until.take_if(|until| *until <= now.monotonic());
         if self.waits_until.take_if(|until| *until <= now.monotonic()).is_none()
             || !membership_state.is_founder(environment, consensus, machine)
         {
@@ -173,7 +178,8 @@ impl Bootstrap {
             return true;
         }
         let may_wait = self.waits_until.is_some() || environment.options.limits.bootstrap_waits_for_all();
-        let waits = || may_wait && self.silent_members(environment, consensus).next().is_some();
+        let waits =
+            || self.listens_until.is_some() || may_wait && self.silent_members(environment, consensus).next().is_some();
         membership_state.is_founder(environment, consensus, machine) && (!self.have_data.is_empty() || waits())
     }
 
@@ -228,6 +234,9 @@ impl Bootstrap {
         let have_data = names(environment, self.have_data.iter().copied());
         if !have_data.is_empty() {
             return Some(format!("this member has no data, and waits for a leader with the data of {have_data}"));
+        }
+        if self.silent_members(environment, consensus).next().is_none() {
+            return Some("the bootstrap of a new cluster first listens for members with data".into());
         }
         let key = if environment.options.limits.bootstrap_waits_for_all() {
             "bootstrap.require_all"

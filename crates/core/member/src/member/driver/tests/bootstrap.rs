@@ -39,6 +39,20 @@ fn a_majority_bootstraps_once_the_others_were_silent_for_long_enough() {
 }
 
 #[test]
+fn an_emptied_member_of_a_grown_ensemble_hears_of_members_that_its_file_does_not_list() {
+    for has_grown in [false, true] {
+        let limits = Limits { bootstrap_listen: WAIT, ..Limits::default() };
+        let mut ensemble = Ensemble::apart(1, limits, Timing::default());
+        ensemble.pass(WAIT / 2);
+        assert!(!has_leader(&ensemble) && obstacle(&ensemble, ALL[0]).contains("listens for members with data"));
+
+        ensemble.step(ALL[0], Event::PeerHasData { peer: ALL[1], has_data: has_grown });
+        ensemble.pass(WAIT * 4);
+        assert_eq!(has_leader(&ensemble), !has_grown);
+    }
+}
+
+#[test]
 fn empty_members_bootstrap_nothing_until_the_store_is_known_to_hold_no_backup() {
     for size in [1, 3] {
         let limits = Limits { bootstrap_checks_backup: true, ..Limits::default() };
