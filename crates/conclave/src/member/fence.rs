@@ -74,6 +74,13 @@ fn ask(names: &str, is_unattended: bool) -> anyhow::Result<bool> {
 
 /// The old members learn of the fence only at the survivor's admin address.
 fn check_reachable(configuration: &Configuration, listed: &str) -> anyhow::Result<()> {
+    let present = &configuration.own().addresses[ADMIN];
+    ensure!(
+        listed == present,
+        "cannot fence: the old members ask {listed}, but this member now has members.admin = {present:?}. Nothing was changed. \
+         Stop them yourself, and use --no-fence"
+    );
+
     let loopback = |address: &str| Address::read(address).filter(Address::is_loopback);
     if loopback(listed).is_some() {
         let host = |address: &String| Address::read(address).filter(|peer| !peer.is_loopback()).map(|peer| peer.host);
@@ -105,6 +112,8 @@ mod tests {
              {{ id = 1, name = 'm1', peer = '{own}:1', admin = '{admin}' }}, {{ id = 2, name = 'm2', peer = '{other}:3', admin = '{other}:4' }}]"
         );
         let configuration = crate::config::parse(std::path::Path::new("m1.toml"), &text).unwrap().configuration;
+        let moved = check_reachable(&configuration, "moved:2").unwrap_err();
+        assert!(moved.to_string().contains("the old members ask moved:2"), "{moved}");
         check_reachable(&configuration, admin).err().map(|error| error.to_string()).unwrap_or_default()
     }
 
