@@ -57,6 +57,11 @@ impl Configuration {
             let exposures = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));
             ports.extend(exposures.into_iter().map(|exposure| line(front_end.name, addresses.join(","), exposure)));
         }
+        if let Some((protocol, problem)) = view.and_then(|view| self.registry_bypass(Some(view)))
+            && let Some(open) = ports.iter_mut().find(|port| port.port == protocol)
+        {
+            open.warnings.push(problem);
+        }
         ports.push(line(ADMIN, listened(ADMIN), self.admin_exposure()));
         ports.extend(self.console.addresses().iter().map(|address| self.console_access(address)));
         for port in &mut ports {

@@ -20,7 +20,8 @@ const UPGRADE_STEP: &str = "Up to 0.3.0 this file was valid: see \"Before you up
 impl Configuration {
     /// The reasons for which a member must not start with this file.
     pub(crate) fn access_refusals(&self) -> Vec<String> {
-        let found = [self.peer_bypass(None), self.registry_bypass(), self.impossible_join()];
+        let registry = self.registry_bypass(None).map(|(_, problem)| problem);
+        let found = [self.peer_bypass(None), registry, self.impossible_join()];
         found.into_iter().flatten().map(|problem| format!("{problem}. {UPGRADE_STEP}")).collect()
     }
 
@@ -28,13 +29,15 @@ impl Configuration {
         FRONT_ENDS.iter().copied().filter(|front_end| self.listen_on(front_end.name).is_some())
     }
 
-    /// The served protocols that have a login. Without a view of the state, only the logins of the file are known.
+    /// Without a view of the state, only the logins of the file are known.
+    fn has_login(&self, front_end: &FrontEnd, view: Option<&View>) -> bool {
+        let ports = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));
+        ports.iter().any(|port| port.has_login)
+    }
+
+    /// The served protocols that have a login.
     pub(crate) fn logins(&self, view: Option<&View>) -> Vec<&'static str> {
-        let has_login = |front_end: &&FrontEnd| {
-            let ports = (front_end.access.exposure)(self.protocols.of(front_end), view.map(|view| &view.state));
-            ports.iter().any(|port| port.has_login)
-        };
-        self.served().filter(has_login).map(|front_end| front_end.name).collect()
+        self.served().filter(|front_end| self.has_login(front_end, view)).map(|front_end| front_end.name).collect()
     }
 
     /// Whether the port of this name listens only on loopback, or not at all.
@@ -60,21 +63,24 @@ impl Configuration {
         })
     }
 
-    /// The problem of served protocols that share their data, of which only one has a login.
-    pub(crate) fn registry_bypass(&self) -> Option<String> {
+    /// A served protocol without a login, whose data have a login in another protocol of any member, and that problem.
+    pub(crate) fn registry_bypass(&self, view: Option<&View>) -> Option<(&'static str, String)> {
         if self.is_registry_login_optional {
             return None;
         }
 
-        let logins = self.logins(None);
-        let sharing = self.served().filter_map(|front_end| Some((front_end.name, front_end.shared?.name)));
-        let (guarded, open): (Vec<_>, Vec<_>) = sharing.partition(|(protocol, _)| logins.contains(protocol));
-        open.into_iter().find_map(|(protocol, data)| {
-            let (other, _) = guarded.iter().find(|(_, shared)| *shared == data)?;
-            Some(format!(
+        let is_listed = |name: &str| self.members.iter().any(|member| member.addresses.contains_key(name));
+        self.served().filter(|front_end| !self.has_login(front_end, view)).find_map(|open| {
+            let protocol = open.name;
+            let data = open.shared?.name;
+            let shares = |other: &FrontEnd| other.shared.is_some_and(|shared| shared.name == data);
+            let is_bypassed = |other: &FrontEnd| shares(other) && is_listed(other.name) && self.has_login(other, view);
+            let other = FRONT_ENDS.iter().find(|other| is_bypassed(other))?.name;
+            let problem = format!(
                 "{protocol} has no login, so its clients bypass the login of {other} and change the {data}: set a password file in \
                  [{protocol}], remove members.{protocol}, or accept the risk with the line `login_optional = true` in [registry]"
-            ))
+            );
+            Some((protocol, problem))
         })
     }
 
@@ -152,6 +158,17 @@ mod tests {
         for remedy in [EUREKA, "registry.login_optional = true", "nacos.authentication = false"] {
             check("127.0.0.1", &[NACOS, remedy], None);
         }
+    }
+
+    #[test]
+    fn the_login_of_a_protocol_on_another_member_counts_too() {
+        let text = format!(
+            "ensemble = 'e'\nmember = 'm1'\ndata = 'd'\n{NACOS}\nmembers = [\
+             {{ id = 1, name = 'm1', peer = 'a:1', admin = 'a:2', eureka = 'a:3' }}, \
+             {{ id = 2, name = 'm2', peer = 'b:1', admin = 'b:2', nacos = 'b:8848' }}]"
+        );
+        let found = crate::config::parse(Path::new("m1.toml"), &text).unwrap().configuration.access_refusals();
+        assert!(found.iter().any(|refusal| refusal.starts_with("eureka has no login")), "{found:?}");
     }
 
     #[test]

@@ -102,7 +102,7 @@ impl Plan {
     fn accept_open_registry(&mut self) {
         let first = &self.members[0];
         let loaded = config::parse(&first.config, &self.configuration(first));
-        if loaded.is_ok_and(|loaded| loaded.configuration.registry_bypass().is_some()) {
+        if loaded.is_ok_and(|loaded| loaded.configuration.registry_bypass(None).is_some()) {
             self.settings.entry("registry.login_optional".to_owned()).or_insert_with(|| "true".to_owned());
         }
     }

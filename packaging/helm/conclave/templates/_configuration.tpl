@@ -70,14 +70,10 @@
 {{- end -}}
 
 {{- /* Members refuse a login for only one of these two. Values with that choice stay valid, and `conclave status` names the open port. */ -}}
-{{- $logins := list -}}
-{{- range list "nacos" "eureka" }}{{ if has . $values.protocols -}}
-{{- $keys := get (default dict $values.config) . | default dict -}}
-{{- $password := ternary (eq (toString $keys.authentication) "true") (or $keys.admin_password_file $keys.password_file) (hasKey $keys "authentication") -}}
-{{- $certificate := and (or $values.tls.clientCertificates $keys.tls_client_authorities) (not (has $keys.tls_mode (list "off" "optional"))) (not $keys.tls_client_optional) -}}
-{{- $logins = append $logins (empty (or $password $certificate)) -}}
-{{- end }}{{ end -}}
-{{- if eq (len (uniq $logins)) 2 }}{{ $_ := set $defaults "registry" (dict "login_optional" true) }}{{ end -}}
+{{- $mayDiffer := pick (default dict $values.config) "nacos" "eureka" "tls" -}}
+{{- if and (has "nacos" $values.protocols) (has "eureka" $values.protocols) $mayDiffer -}}
+{{- $_ := set $defaults "registry" (dict "login_optional" true) -}}
+{{- end -}}
 
 {{- /* Another data folder, for one, would start an empty cluster beside the data. */ -}}
 {{- $further := deepCopy (default dict $values.config) -}}

@@ -49,7 +49,9 @@ passed_on! {
             request: Request<pb::AuthEnableRequest>,
         ) -> Result<Response<pb::AuthEnableResponse>, Status> {
             let caller = self.caller(&request)?;
-            if let Some(remedies) = self.options.surroundings.open_peer_port {
+            if let Some(remedies) = self.options.surroundings.open_peer_port
+ && !accounts::enabled(&self.handle.view())
+ {
                 return Err(Status::failed_precondition(format!(
                     "etcdserver: the peer port has no TLS, so its clients would bypass the authentication: {remedies}"
                 )));
