@@ -8,6 +8,7 @@ use admin::client::{get_json, order};
 use admin::source::Source;
 use admin::{UpgradeOrder, UpgradeReport, VersionLine, time_format};
 use anyhow::{Context as _, bail};
+use node::release::{BASE_VERSION, too_old};
 
 use crate::cluster::Cluster;
 use crate::terminal::{self, Paint, Style};
@@ -94,6 +95,11 @@ fn text(report: &UpgradeReport, style: Style) -> String {
     for member in &report.members {
         let _ = writeln!(text, "{:>3}  {:<12}  {}", member.id, member.name, version(member));
     }
+    let oldest = report.members.iter().filter_map(|member| member.newest_peer_protocol).min();
+    if let Some(version) = oldest.filter(|version| *version < BASE_VERSION) {
+        return format!("{text}Too old: {}.\n", too_old(version));
+    }
+
     text += &match &report.waits {
         _ if report.finished => "No upgrade is in progress. Versions that cannot read this cluster are refused.\n".to_owned(),
         Some(why) => format!("Waiting: {why}.\n"),
@@ -158,6 +164,7 @@ mod tests {
                         Waiting: m2 is old.\n";
         assert_eq!(shown(&mixed), expected);
         assert!(shown(&report([Some(("0.4.0", 12)), None])).contains("  2  m2            not connected\n"));
+        assert!(shown(&report([Some(("0.3.0", 10)); 2])).contains("Too old: a member supports only peer protocol 10"));
         let ready = report([Some(("0.4.0", 12)); 2]);
         assert!(shown(&ready).contains("Finish with `conclave upgrade finish`"));
         let of_leader = UpgradeReport { finishes_unix_milliseconds: Some(1_800_000_000_000), ..ready.clone() };

@@ -10,7 +10,7 @@ use admin::time_format;
 use admin::{MembersReport, Report, UpgradeReport};
 use anyhow::Context as _;
 use hyper::{Request, header};
-use node::release::{BASE_VERSION, NEWEST_VERSION};
+use node::release::NEWEST_VERSION;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -69,7 +69,6 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
     );
     if let Ok(upgrade) = upgrade {
         findings.push(judge_level(NEWEST_VERSION, upgrade.peer_protocol));
-        findings.push(upgrade.members.iter().find_map(|member| judge_peer(&member.name, member.newest_peer_protocol?)));
     }
     findings.into_iter().flatten().collect()
 }
@@ -166,16 +165,6 @@ fn judge_level(own: u16, ensemble: u16) -> Option<Finding> {
     })
 }
 
-fn judge_peer(name: &str, newest: u16) -> Option<Finding> {
-    (newest < BASE_VERSION).then(|| {
-        let message = format!(
-            "{name} supports only peer protocol {newest}, and this version needs {BASE_VERSION}: upgrade all members to commit \
-             f4b347c1 first, or stop all members and replace them together"
-        );
-        Finding::error(Check::Level, message)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -258,7 +247,5 @@ mod tests {
         assert_eq!([told(judge_level(4, 4)), told(judge_level(4, 3))], ["", ""]);
         let expected = "this version supports peer protocol 4, the cluster uses 5: install a newer version";
         assert_eq!(told(judge_level(4, 5)), expected);
-        assert_eq!(told(judge_peer("m2", 11)), "");
-        assert!(told(judge_peer("m2", 10)).starts_with("m2 supports only peer protocol 10, and this version needs 11"));
     }
 }

@@ -31,6 +31,15 @@ pub const NEWEST_VERSION: u16 = 11;
 const BASE_TABLES: [RangeInclusive<u8>; 8] =
     [0x80..=0x8d, 0x90..=0x94, 0x98..=0x99, 0xa0..=0xa0, 0xb0..=0xb4, 0xc0..=0xc9, 0xd0..=0xd6, 0xe0..=0xe2];
 
+/// The problem of a member whose newest peer protocol is below [`BASE_VERSION`], and its remedies.
+#[must_use]
+pub fn too_old(newest: u16) -> String {
+    format!(
+        "a member supports only peer protocol {newest}, and the new version needs {BASE_VERSION}. Upgrade all members to commit \
+         f4b347c1 first, or stop all members and replace them together"
+    )
+}
+
 /// The features that one release of the program supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {

@@ -192,7 +192,7 @@ impl Cluster {
         answer
     }
 
-    /// Drops the pending changes and joins. The requests that wait in `upgrade` stay.
+    /// Drops the pending changes and joins, and stops the timer of an upgrade.
     pub(super) fn leadership_ended(&mut self) {
         self.changes.leadership_ended();
         self.joining.leadership_ended();

@@ -37,6 +37,8 @@ pub(in crate::member) struct MembershipState {
     level: FeatureLevel,
     /// Whether `level` is at least the base level. Each turn of a leader asks, so the answer is kept.
     has_base_level: bool,
+    /// The highest version so far, also in the log at the start. So a replay of the log reports no old upgrade.
+    highest_version: u16,
     members: Arc<Members>,
     /// Whether a change has yet to be passed to the peer transport.
     has_unreported_change: bool,
@@ -62,6 +64,7 @@ impl MembershipState {
             members: Arc::new(Members::of(&applied)),
             newest,
             newest_by: raft.membership_id(),
+            highest_version: Roster::of(raft.membership()).level.version,
             has_base_level: level == level.with_base(own),
             level,
             applied,
@@ -195,7 +198,9 @@ impl MembershipState {
         let belonged = self.applied.contains(id) && id.0 <= roster.last_id;
         self.applied = membership.clone();
         let was_founded = self.ensemble_id() != 0;
-        let before = std::mem::replace(&mut self.level, roster.level);
+        let has_risen = roster.level.version > self.highest_version;
+        self.highest_version = self.highest_version.max(roster.level.version);
+        self.level = roster.level;
         self.has_base_level = self.level == self.level.with_base(connections.own());
         self.members = Arc::new(Members::of(membership));
         self.has_unreported_change = true;
@@ -213,7 +218,7 @@ impl MembershipState {
 
         if let Err(reason) = self.level.check(connections.own()) {
             environment.fail(DiaryKind::Fatal, format!("this version {reason}: start a newer version"));
-        } else if was_founded && self.level != before {
+        } else if was_founded && has_risen {
             let version = self.level.version;
             let line = format!(
                 "the upgrade is finished: the cluster uses peer protocol {version}, and refuses older versions"

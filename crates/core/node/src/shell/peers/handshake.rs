@@ -16,7 +16,7 @@ use std::io;
 use bytes::Bytes;
 use member::codec::{Reader, Writer};
 use member::initial_revision::is_mark;
-use member::release::{BASE_VERSION, FeatureLevel, Release};
+use member::release::{BASE_VERSION, FeatureLevel, Release, too_old};
 use raft::{Lane, NodeId};
 use tls::MaybeTls;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -96,10 +96,7 @@ pub(super) enum HandshakeError {
     Plain(NodeId),
     #[error("unsupported greeting {0} (supported: {VERSION}): start a newer version of this member")]
     Version(u16),
-    #[error(
-        "version mismatch: a member supports only peer protocol {0}, and its peer needs {BASE_VERSION}. Upgrade all members to \
-         commit f4b347c1 first, or stop all members and replace them together"
-    )]
+    #[error("version mismatch: {}", too_old(*.0))]
     TooOld(u16),
     #[error("version mismatch: the version of member {} {reason}. Upgrade that member", id_of(*.from))]
     Release { from: NodeId, reason: String },
@@ -205,7 +202,8 @@ impl Handshake {
                 let mut reader = Reader::new(get_counted(stream).await?);
                 Release::read(&mut reader).ok_or(HandshakeError::Foreign)
             }
-            OTHER_VERSION | REFUSED => Err(HandshakeError::Refused(get_text(stream).await?)),
+            OTHER_VERSION => Err(HandshakeError::TooOld(VERSION - 1)),
+            REFUSED => Err(HandshakeError::Refused(get_text(stream).await?)),
             REMOVED => Err(HandshakeError::Expelled(get_text(stream).await?)),
             _ => Err(HandshakeError::Foreign),
         }

@@ -68,7 +68,7 @@ const LARGEST: u64 = 128 * 1024;
 /// The main test protocol: a small key-value store with leases.
 struct Shelf;
 
-/// A second test protocol, which the first release lacks. Each request is a key to put.
+/// A second test protocol, which the base level lacks. Each request is a key to put.
 struct Annex;
 
 impl Protocol for Annex {

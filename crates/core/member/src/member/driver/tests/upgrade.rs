@@ -144,6 +144,7 @@ fn an_upgrade_is_finished_once_no_member_is_older() {
     ensemble.restart();
     ensemble.pass(Duration::from_secs(5));
     assert!(ALL.iter().all(|id| level(&ensemble, *id) == NEXT_VERSION));
+    assert!(ensemble.diary_lines(follower, DiaryKind::Upgrade).is_empty(), "the end is reported only once");
 }
 
 #[test]

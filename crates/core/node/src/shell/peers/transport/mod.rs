@@ -382,6 +382,11 @@ impl Transport {
         let refusal = match problem {
             HandshakeError::Expelled(_) => return inbox.post(Event::Removed { by: peer }),
             HandshakeError::Refused(reason) => Some(reason.clone()),
+            HandshakeError::TooOld(_) => {
+                // Such a member tells no more of itself, and an ensemble must not be founded beside it.
+                inbox.post(Event::PeerHasData { peer, has_data: true });
+                Some(problem.to_string())
+            }
             _ => None,
         };
         if refusal.as_ref().is_some_and(|reason| reason.starts_with(OTHER_FOLDER)) {
