@@ -45,11 +45,23 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 fn first_damage(text: &str) -> Option<(usize, usize)> {
     (1..).zip(text.lines()).find_map(|(number, line)| {
         let (before, _) = line.split_once(char::REPLACEMENT_CHARACTER)?;
-        let is_unquoted = |at: usize| ['"', '\''].iter().all(|quote| before[..at].matches(*quote).count() % 2 == 0);
-        let has_note = before.rfind(" #").is_some_and(is_unquoted);
-        let is_comment = has_note || before.trim_start().starts_with(['#', '!', ';']);
+        let is_comment = has_note(before) || before.trim_start().starts_with(['#', '!', ';']);
         (!is_comment).then(|| (number, before.chars().count() + 1))
     })
+}
+
+/// Whether the text has ` #` outside of quotes.
+fn has_note(text: &str) -> bool {
+    let mut quote = None;
+    for (at, sign) in text.char_indices() {
+        match (quote, sign) {
+            (None, '#') if text[..at].ends_with(' ') => return true,
+            (None, '"' | '\'') => quote = Some(sign),
+            (Some(open), _) if open == sign => quote = None,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// The bytes without the byte order mark of UTF-8, for requests and stored values, which have no other encoding.
@@ -127,5 +139,12 @@ mod tests {
             decode(b"a\0=\0\xE9\0").unwrap_err(),
             "line 1 contains a zero byte: this is not a text file in UTF-8"
         );
+    }
+
+    #[test]
+    fn quotes_and_further_hashes_do_not_hide_a_note() {
+        for line in [&b"folder = \"/srv/o'neil\" # caf\xe9"[..], b"keep = \"1h\" # Bob's ticket #12, caf\xe9"] {
+            assert!(decode(line).is_ok(), "{}", line.escape_ascii());
+        }
     }
 }
