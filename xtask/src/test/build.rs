@@ -16,6 +16,8 @@ pub(crate) enum Build {
     Plain,
     /// The same with the feature `s3`, and the tests with real clients and with older data.
     Full,
+    /// The tests of old data folders, which `cargo test` leaves out.
+    OldFolders,
     /// The program of the long runs.
     LongRuns,
     /// The benchmarks and examples of the crates.
@@ -36,7 +38,7 @@ impl Build {
                 "--workspace --features conclave-sim/program --exclude conclave-model --exclude conclave-long-runs \
                  --exclude conclave-e2e --exclude conclave-backup-store --exclude conclave-protobuf"
             }
-            Build::Full => {
+            Build::Full | Build::OldFolders => {
                 "--workspace --features conclave-sim/program,conclave/s3 --exclude conclave-model --exclude conclave-long-runs \
                  --exclude conclave-protobuf"
             }
@@ -49,8 +51,8 @@ impl Build {
 
     fn targets(self) -> &'static str {
         match self {
-            Build::Plain | Build::Model | Build::Protobuf => "--tests",
-            Build::Full => "--tests --test old_folders",
+            Build::Plain | Build::Full | Build::Model | Build::Protobuf => "--tests",
+            Build::OldFolders => "--test old_folders",
             Build::Openssl => "--test openssl",
             Build::LongRuns => "--bins",
             Build::Benchmarks => "--bench * --example *",

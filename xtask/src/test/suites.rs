@@ -1,6 +1,6 @@
 //! The list of all suites. Within a tier, the long ones stand first, because suites start in this order.
 
-use super::Build::{Benchmarks, Full, LongRuns, Model, Openssl, Plain, Protobuf};
+use super::Build::{Benchmarks, Full, LongRuns, Model, OldFolders, Openssl, Plain, Protobuf};
 use super::suite::Tier::{Changed, Ci, Long, Quick, Release};
 use super::suite::Work::{Clippy, Command, DocumentationTests, Format, Simulation, Tests};
 use super::suite::{Suite, Tier};
@@ -92,7 +92,7 @@ pub(crate) static SUITES: &[Suite] = &[
     Suite::new(Ci, "slips", Tests(&["crates/conclave/tests/integration/slips/"])),
     Suite::new(Ci, "chart-guards", Tests(&["crates/conclave/tests/integration/kubernetes/"])),
     Suite::new(Ci, "old-folders", Tests(&["crates/conclave/tests/old_folders/"]))
-        .builds(&[Full])
+        .builds(&[Full, OldFolders])
         .tools(&[OldServer(PREVIOUS)])
         .programs(&["xz"]),
     Suite::new(Ci, "kit", Tests(&["crates/conclave/tests/integration/kit/"])),
@@ -128,7 +128,7 @@ pub(crate) static SUITES: &[Suite] = &[
         Tests(&["xtask/src/lint/", "xtask/src/package/", "xtask/src/test/journal/", "xtask/src/test/shared_build/"]),
     )
     .programs(&["git", "tar"]),
-    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, LongRuns, Benchmarks, Model, Protobuf, Openssl]),
+    Suite::new(Ci, "clippy-rest", Clippy).builds(&[Full, OldFolders, LongRuns, Benchmarks, Model, Protobuf, Openssl]),
     // The suites that changed paths choose.
     clients(Changed, "console", &["crates/testing/e2e/tests/cluster/browser/"])
         .tools(&[Chromium, Etcd, Haproxy, Utilities])
