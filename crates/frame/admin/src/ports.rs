@@ -33,7 +33,8 @@ pub struct PortAccess {
 /// The open ports, if another port is guarded: its operator then takes the cluster for secure.
 #[must_use]
 pub fn open_beside_guarded(ports: &[PortAccess]) -> Problem {
-    let advice = "An anonymous client can fill the quota there, or reach the guarded data. Give each a login or remove it, and give peer TLS: see docs/security.md.";
+    let advice = "An anonymous client can fill the quota there, or reach the guarded data. Give each a login (peer: TLS) or remove it: \
+                  see docs/security.md.";
     let mut problem = Problem::warning(OPEN_PORTS, "open ports beside guarded ones", advice).local();
     if ports.iter().any(|port| port.is_guarded) {
         ports.iter().filter(|port| port.is_open).for_each(|port| problem.add(|| port.port.clone()));
