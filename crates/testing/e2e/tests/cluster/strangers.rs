@@ -330,8 +330,12 @@ fn no_port_bypasses_the_login_of_another() {
         site.restart(&[]);
         let saved = site.on_the_members_machine(|| site.conclave("snapshot save empty --config m1.toml"));
         assert!(saved.success, "a program on the member's machine is an operator: {saved:?}");
+        // A healthy member may still refuse a write: Kafka's controller first begins its epoch.
         for protocol in &PROTOCOLS {
-            (protocol.exchange)(Some(protocol.secret)).unwrap();
+            wait_until(&format!("a write to {}", protocol.name), || {
+                let answer = (protocol.exchange)(Some(protocol.secret)).unwrap();
+                if answer.contains(protocol.secret) { Ok(()) } else { Err(answer) }
+            });
         }
         assert_values_are_stored();
 
