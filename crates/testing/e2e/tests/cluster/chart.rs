@@ -46,7 +46,7 @@ pub(crate) fn configuration(rendered: &str) -> String {
     block.lines().flat_map(|line| [line.strip_prefix("    ").unwrap(), "\n"]).collect()
 }
 
-fn value_sets() -> [Value; 9] {
+fn value_sets() -> [Value; 11] {
     let all = ["etcd", "zookeeper", "kafka", "rocketmq", "nacos", "eureka", "sentinel", "redis"];
     let on = json!({ "enabled": true, "labels": { "release": "prometheus" } });
     [
@@ -62,6 +62,9 @@ fn value_sets() -> [Value; 9] {
             "restore": { "from": "s3://bucket/a", "at": 100_000_000_000_u64, "identitySecret": "key", "pod": 2 } }),
         json!({ "protocols": all, "tls": { "peers": "off" }, "config": { "nacos": { "authentication": true }, "peers": { "tls_optional": true } } }),
         json!({ "protocols": all, "config": { "eureka": { "user": "app", "password_file": "/etc/conclave-secrets/logins/eureka" } } }),
+        json!({ "protocols": all, "config": { "nacos": { "authentication": "auto", "admin_password_file": "/etc/conclave-secrets/nacos" } } }),
+        json!({ "protocols": all, "tls": { "clients": "s", "clientCertificates": true },
+            "config": { "eureka": { "tls_certificate": "/c", "tls_key": "/k" } } }),
         json!({ "secrets": ["logins"], "config": { "limits": { "history_revisions": 20_000_000 }, "etcd": { "member_changes": false },
             "admin": { "hosts": "console.example.org", "readers_file": "/etc/conclave-secrets/logins/readers" } } }),
     ]
