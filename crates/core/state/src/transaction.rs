@@ -45,6 +45,7 @@ pub struct Transaction<'a> {
     budget: (u64, u64),
     /// The records that each queue of a decision table keeps.
     pub(crate) decision_records: usize,
+    peer_protocol: u16,
 }
 
 /// A point to which a transaction can roll back. While it exists, writes copy the tree nodes that they change.
@@ -78,6 +79,7 @@ impl<'a> Transaction<'a> {
             began: Work::so_far(),
             budget: (u64::MAX, u64::MAX),
             decision_records: DEFAULT_DECISION_RECORDS,
+            peer_protocol: u16::MAX,
         }
     }
 
@@ -134,6 +136,16 @@ impl<'a> Transaction<'a> {
     /// The leader's Unix time that the delta carries.
     pub fn time_milliseconds(&self) -> u64 {
         self.time_milliseconds
+    }
+
+    /// The version of the peer protocol that all members support. Rows in the format of a later one must not be written.
+    pub fn peer_protocol(&self) -> u16 {
+        self.peer_protocol
+    }
+
+    /// Sets [`Transaction::peer_protocol`]. By default, every format may be written.
+    pub fn set_peer_protocol(&mut self, version: u16) {
+        self.peer_protocol = version;
     }
 
     /// Claims and returns the transaction's revision. The delta then raises the revision even if no row changes.

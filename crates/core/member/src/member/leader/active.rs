@@ -216,6 +216,7 @@ impl LeaderState {
         };
         let is_exclusive = protocol.writes_other_tables();
         let call = Call {
+            peer_protocol: context.level.version,
             context: Context { random: context.random.next(), origin, term: self.term.0, expiry },
             unix_milliseconds: context.now.unix_milliseconds,
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
