@@ -75,7 +75,8 @@ pub(crate) fn run(name: &str, ask: &SurveyServers, arguments: &ArgMatches) -> an
 
 /// Adds a problem for each need that the file does not meet, and returns the values that meet them.
 fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut Survey) -> BTreeMap<String, String> {
-    let data = survey.data_bytes.saturating_add(survey.rows.saturating_mul(configuration.limits.quota_row_bytes));
+    let row_bytes = node::Quota::of(&configuration.limits).row_bytes;
+    let data = survey.data_bytes.saturating_add(survey.rows.saturating_mul(row_bytes));
     let reason = format!("the data take about {data} bytes");
     survey.load(HARD_QUOTA, data, &reason);
     survey.load(&format!("{name}.quota_bytes"), data, &reason);
@@ -94,7 +95,7 @@ fn compare(name: &str, text: &str, configuration: &Configuration, survey: &mut S
         let Need { key, value, reason, .. } = need;
         survey.problems.push(format!("{key} is {}, but {reason}", configuration.show(key)));
         // A quota that follows from the memory grows only with it.
-        if key != HARD_QUOTA || configuration.limits.quota_row_bytes == 0 {
+        if key != HARD_QUOTA || row_bytes == 0 {
             lines.extend(config::clamped(key, value).ok().map(|(value, _)| (key.clone(), value)));
         }
     }

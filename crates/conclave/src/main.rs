@@ -224,7 +224,7 @@ fn run(command: Command) -> anyhow::Result<()> {
         Command::Serve(arguments) => {
             arguments.parent_death.bind_to_parent()?;
             let loaded = arguments.load()?;
-            if loaded.configuration.memory_bytes.is_some() {
+            if loaded.configuration.adaptive_limits().is_memory_tight() {
                 node::forbid_large_pages();
             }
             let runtime = runtime_within(&loaded.configuration.clients)?;
@@ -310,11 +310,6 @@ fn check(path: &std::path::Path, member: Option<&str>, json: bool) -> anyhow::Re
 
     terminal::print(&config::access_table(&configuration.port_access(None), terminal::Style::for_output()));
     terminal::print_line(&configuration.sizing());
-    if configuration.memory_bytes.is_none() {
-        terminal::print_line(
-            "An empty member needs less than 100 MiB of memory. Set limits.memory_bytes to lower all these limits.",
-        );
-    }
     terminal::print_line(&format!(
         "{}: OK (member {} of cluster {}, {} members)",
         path.display(),

@@ -53,8 +53,8 @@ pub(crate) struct Scopes {
     pub(crate) services: Vec<(&'static Service, Arc<Scope>)>,
     /// For decisions that belong to no front end.
     pub(crate) import: Arc<Scope>,
-    /// The most connections of all protocols.
-    pub(crate) connection_limit: usize,
+    /// The connections of all protocols.
+    pub(crate) connections: ConnectionBudget,
 }
 
 impl Scopes {
@@ -78,7 +78,7 @@ impl Scopes {
                 .collect(),
             services: SERVICES.iter().map(|service| (*service, scope(service.description.name))).collect(),
             import: scope("import"),
-            connection_limit: budget.limit(),
+            connections: budget,
         }
     }
 

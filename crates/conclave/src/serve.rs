@@ -84,10 +84,7 @@ pub(crate) async fn run(arguments: Arguments, loaded: config::Loaded) -> anyhow:
     }
     let configuration = Arc::new(loaded.configuration);
     crate::take_over::check_fence(&configuration.data_folder())?;
-    // Without that key, the figure is that of all limits at once, which no member reaches.
-    if configuration.memory_bytes.is_some() {
-        info!("{}", configuration.sizing());
-    }
+    info!("{}", configuration.sizing());
     let _audit = frontend::audit::start(&configuration.audit, &configuration.base, &configuration.member)
         .map_err(anyhow::Error::msg)?;
     let scopes = Arc::new(Scopes::new(&configuration));
@@ -221,6 +218,7 @@ async fn start(
             other => other.into(),
         })?;
     let handle = member.handle();
+    scopes.connections.draw_on(handle.memory());
     tokio::select! {
         () = until_ready(&handle) => {}
         // The caller hears of it again.
@@ -320,7 +318,7 @@ fn admin_options(
         protocols: FRONT_ENDS.iter().map(protocol).collect(),
         services: scopes.services.iter().map(service).collect(),
         import_scope: Arc::clone(&scopes.import),
-        connection_limit: scopes.connection_limit,
+        connection_limit: scopes.connections.limit(),
         open_files: || {
             let OpenFiles { open, limit } = OpenFiles::now();
             (open, limit)
@@ -344,7 +342,8 @@ fn host_options(configuration: &Arc<Configuration>, stop: &admin::StopState) -> 
         certificates: certificate_files(configuration),
         members: crate::cluster::of_configuration(configuration),
         zones: configuration.zones(),
-        memory_bytes: configuration.limits.memory_bytes.map(|bytes| bytes.max(configuration.need().memory_bytes())),
+        memory_bytes: configuration.limits.memory_bytes,
+        short_memory_bytes: Some(configuration.adaptive_limits().short_memory_bytes()),
         learner_limit: configuration.limits.learners,
         backup: configuration.backup_options(),
         template: Some(Arc::clone(configuration) as Arc<dyn admin::Template>),

@@ -73,7 +73,7 @@ pub(crate) struct Server {
     _registration: Registration,
     _threads: ScopedRuntime,
     task: JoinHandle<()>,
-    /// It is cut off when a load closes the protocol.
+    /// It is cut off when a load closes the protocol, or the member drops its state.
     member: Handle,
 }
 
@@ -170,6 +170,9 @@ impl Supervisor {
             if !has_failed {
                 pause = PAUSE;
                 match self.component {
+                    _ if member.view().is_dropped() => {
+                        info!("{} is not served until the member has read a snapshot", self.scope.name);
+                    }
                     Component::Protocol(_) => {
                         info!("a load replaces the data of {}: its ports are closed", self.scope.name);
                     }

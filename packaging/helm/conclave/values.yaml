@@ -33,7 +33,7 @@ memory: 2Gi
 cpu: 500m
 # The limit of members and Jobs, for a namespace that demands one. Be generous: throttling delays heartbeats.
 cpuLimit: ""
-# Size and class of each claim: at least 3Gi and 1.3 times the memory. A later change needs the steps in docs/kubernetes.md.
+# Size and class of each claim: at least 3Gi and 2.2 times the memory. A later change needs the steps in docs/kubernetes.md.
 storage: 10Gi
 storageClass: ""
 

@@ -134,7 +134,8 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     /// Maximum election timeout. Each member picks a random value between both.
     "timing.election_max": timing.election_max => Time(milliseconds(40), seconds(120));
     /// Memory of the whole process, the same on all members. The defaults of the quota and of other limits follow from it.
-    "limits.memory_bytes": memory_bytes => OptionalBytes(LEAST_MEMORY_BYTES, 1024 * GIB, "no limit");
+    /// Without it, the member takes the limit of its container or machine, and only the quota follows.
+    "limits.memory_bytes": memory_bytes => OptionalBytes(LEAST_MEMORY_BYTES, 1024 * GIB, "that of the container or machine");
     /// Maximum number of threads for the connections of each protocol, and for those of peers. None has more than the machine has cores.
     "limits.threads": clients.threads => Count(1, 1024);
     /// Maximum size of a request. Larger ones are refused.
@@ -200,8 +201,8 @@ const LIMITS: &[SettingKey<Configuration>] = settings::keys! {
     "upgrade.settle": limits.upgrade_settle => Time(seconds(0), seconds(10 * 365 * 86_400));
     /// Size of all data above which the member warns (log, status and metrics).
     "quota.soft_bytes": limits.quota_soft_bytes => Bytes(64 * KIB, 1024 * GIB);
-    /// Maximum size of all data. Beyond it writes that add data are refused, except in protocols that hold less than a sixteenth of it.
-    /// Deletes always work.
+    /// Maximum size of all data. Beyond it writes that add data are refused, except in protocols within their reserve.
+    /// Deletes always work. The default is lower if the memory of a voter has no room for it.
     "quota.hard_bytes": limits.quota_hard_bytes => Bytes(64 * KIB, 1024 * GIB);
 };
 

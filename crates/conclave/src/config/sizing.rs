@@ -1,6 +1,7 @@
-//! Sizing of a member: the defaults that follow from `limits.memory_bytes` and the largest request, and the memory and disk that a configuration needs.
+//! Sizing of a member: the defaults that follow from `limits.memory_bytes` and the largest request, and the disk that a configuration needs.
 //! Knows no protocol by name, and of the machine only its memory.
 //!
+//! Only the data and the floors of the histories have memory reserved for them. The other limits are upper bounds, and draw on what is free.
 //! Members with the same keys get the same limits, whichever protocols each of them serves: each holds the data that its leader admits.
 
 #[cfg(test)]
@@ -11,7 +12,7 @@ use std::time::Duration;
 use plumbing::human::size;
 use settings::kind::read_bytes;
 use settings::translation::request_limits::REQUEST_FRAME_BYTES;
-use settings::{KIB, LEAST_MEMORY_BYTES, MIB, MemoryKey};
+use settings::{LEAST_MEMORY_BYTES, MIB, MemoryKey};
 
 use super::advice::WINDOW_BYTES;
 use super::keys::quotas::with_tables;
@@ -36,20 +37,15 @@ const DERIVED_ELECTION_MIN: Duration = Duration::from_millis(300);
 /// The largest log entry that a member with the default size of log files can store, with room to spare.
 const DERIVED_ENTRY_BYTES_MAX: u64 = 56 * MIB;
 
-/// The code of a release build, and the heap of an idle member.
-const PROGRAM_BYTES: u64 = 32 * MIB;
-/// The stack of a worker thread, and the pages that the allocator keeps for it.
-const THREAD_BYTES: u64 = 256 * KIB;
-/// The task and the buffers of a connection, as far as `limits.client_memory_bytes` does not count them.
-const CONNECTION_BYTES: u64 = 32 * KIB;
-/// The entries that wait for a continuous backup, or are read back from the disk.
-const BACKUP_BYTES: usize = 10 << 20;
+/// The memory that no data get: the program, the log, and the floors of the clients.
+const FIXED_BYTES: u64 = 120 * MIB;
+/// The floor of etcd's history is the memory divided by the first number, and that of each other protocol by the second.
+const HISTORY_PARTS: (u64, u64) = (32, 256);
+/// The quota of a member that needs memory for two copies of the data, by its memory in MiB. It grows evenly in between.
+const TWO_COPIES_MEBIBYTES: [(u64, u64); 7] =
+    [(256, 21), (1024, 132), (2048, 305), (4096, 760), (16_384, 4124), (65_536, 18_740), (1_048_576, 315_187)];
 /// The longest record of a decision, in its table.
 const DECISION_BYTES: u64 = 1400;
-/// A row's place in its tree, and the head of its allocation.
-const ROW_BYTES: u64 = 96;
-/// A member holds its state twice while it installs a snapshot, and if clients replace all rows during a snapshot or a backup.
-const COPIES: u64 = 2;
 /// Two snapshots are kept while a third one is written.
 const SNAPSHOTS: u64 = 3;
 /// Segments beside those of `limits.snapshot_log_bytes` and of the reserve: the ends of the log, and the next one.
@@ -71,28 +67,28 @@ fn own_keys(limits: &node::Limits) -> [MemoryKey; 8] {
     ]
 }
 
-/// What a member needs when all its limits are reached.
+/// The disk that a member needs when its quota is full.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Need {
-    /// Bytes of memory, each with its purpose.
-    parts: [(&'static str, u64); 8],
     /// Bytes of disk without which no member runs, however little data it has.
     pub(crate) log_bytes: u64,
     /// Bytes of disk for the log and the snapshots.
     pub(crate) disk_bytes: u64,
 }
 
-impl Need {
-    pub(crate) fn memory_bytes(&self) -> u64 {
-        self.parts.iter().map(|(_, bytes)| bytes).sum()
-    }
+/// The room for the data of all protocols. The rest covers the floors of the histories, and the sizes that the allocator rounds up.
+fn data_bytes_within(memory: u64) -> u64 {
+    (memory.saturating_sub(FIXED_BYTES) / 3 * 2).max(memory / 3)
+}
 
-    /// The parts of the memory for people, the largest first.
-    fn shown_parts(&self) -> String {
-        let mut parts = self.parts;
-        parts.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
-        parts.map(|(name, bytes)| format!("{name} {}", size(bytes))).join(", ")
-    }
+fn two_copies_quota(memory: u64) -> Option<u64> {
+    let mebibytes = memory / MIB;
+    let &[(low, low_quota), (high, high_quota)] =
+        TWO_COPIES_MEBIBYTES.windows(2).find(|pair| mebibytes <= pair[1].0)?
+    else {
+        return None;
+    };
+    Some((low_quota + mebibytes.saturating_sub(low) * (high_quota - low_quota) / (high - low)) * MIB)
 }
 
 impl Configuration {
@@ -101,27 +97,38 @@ impl Configuration {
         if self.states(HISTORY_BYTES) || self.states(HISTORY_REVISIONS) {
             self.limits.short_history_bytes = self.limits.history_bytes;
         }
-        if self.states(HISTORY_BYTES) {
-            self.limits.total_history_bytes = self.limits.history_bytes * self.served_histories();
-        }
+        self.limits.is_quota_stated = self.states(HARD_QUOTA);
         self.derive_from_memory();
         self.derive_from_requests();
         self.fit_election_timeout();
     }
 
-    /// The limits with the rules that follow the data, where the file sets no fixed size.
-    pub(super) fn adaptive_limits(&self) -> node::Limits {
+    /// The limits with the rules that follow the data and this machine, where the file sets no fixed size.
+    pub(crate) fn adaptive_limits(&self) -> node::Limits {
+        let memory = self.limits.memory_bytes.into_iter().chain(admin::container::machine_memory()).min();
         let is_history_fixed = self.states(HISTORY_BYTES) || self.states(HISTORY_REVISIONS);
         node::Limits {
             snapshots_follow_state: !self.states(SNAPSHOT_LOG_BYTES),
             young_history: if is_history_fixed { Duration::ZERO } else { YOUNG_HISTORY },
-            machine_bytes: self.memory_bytes.is_none().then(admin::container::machine_memory).flatten(),
-            ..self.limits
+            is_memory_found: self.memory_bytes.is_none(),
+            ..memory.map_or(self.limits, |memory| self.limits_within(memory))
         }
     }
 
-    /// The number of histories that clients can fill: those of the protocols that any member serves.
-    fn served_histories(&self) -> u64 {
+    /// The limits of a member with this much memory.
+    fn limits_within(&self, memory: u64) -> node::Limits {
+        let mut limits = self.limits;
+        limits.memory_bytes = Some(memory);
+        limits.memory_quota_bytes = Some(self.quota_within(memory));
+        if !self.states(HISTORY_BYTES) {
+            limits.history_floor_bytes = memory / HISTORY_PARTS.0;
+            limits.short_history_floor_bytes = memory / HISTORY_PARTS.1;
+        }
+        limits
+    }
+
+    /// The number of protocols with tables that clients can fill: those that any member serves.
+    fn served_datasets(&self) -> u64 {
         let is_served = |name: &str| self.members.iter().any(|member| member.addresses.contains_key(name));
         let served = FRONT_ENDS.iter().filter(|front_end| is_served(front_end.name));
         let names = served.flat_map(|front_end| [Some(front_end.name), front_end.shared.map(|shared| shared.name)]);
@@ -180,39 +187,38 @@ impl Configuration {
         sent.min(stored).min(DERIVED_ENTRY_BYTES_MAX).saturating_sub(self.limits.entry_bytes as u64)
     }
 
+    /// Each limit grows in proportion to the memory, up to its usual default.
     fn derive_from_memory(&mut self) {
         let Some(memory) = self.memory_bytes.map(|bytes| bytes as u64) else { return };
-        // No key may shrink the quota to less than half without a warning, or let it grow.
-        let mut plain = Configuration::default();
-        plain.fit(memory);
-        let usual = plain.quota_within(memory);
-        self.fit(memory);
-        let quota = self.quota_within(memory).clamp(usual / 2, usual);
-        self.derive(HARD_QUOTA, quota);
-        self.derive(SOFT_QUOTA, self.limits.quota_hard_bytes / 4 * 3);
-    }
-
-    /// Derives all limits but the quota. Each grows in proportion to the memory, up to its usual default.
-    fn fit(&mut self, memory: u64) {
         let scaled = |least: u64| least * (memory / MIB) / (LEAST_MEMORY_BYTES / MIB);
-        self.limits.memory_bytes = Some(memory);
         for key in self.memory_keys() {
             if !key.unless.iter().any(|other| self.states(other)) {
                 self.derive(key.name, scaled(key.least).min(self.number(key.name).unwrap_or(u64::MAX)));
             }
         }
-        if !self.states(HISTORY_BYTES) {
-            self.limits.total_history_bytes = self.limits.history_bytes;
-        }
-        if !self.states(HARD_QUOTA) {
-            self.limits.quota_row_bytes = ROW_BYTES;
-        }
+
+        self.limits = self.limits_within(memory);
+        self.limits.two_copies_quota_bytes = two_copies_quota(memory);
+        self.derive(HARD_QUOTA, self.quota_within(memory));
+        self.derive(SOFT_QUOTA, self.limits.quota_hard_bytes / 4 * 3);
     }
 
-    /// The largest quota, in whole MiB, that fits beside all other limits.
+    /// The quota, in whole MiB, that leaves room for the reserves of the further protocols.
     fn quota_within(&self, memory: u64) -> u64 {
-        let [others, with_one] = [0, MIB].map(|quota| self.need_with(quota).memory_bytes());
-        memory.saturating_sub(others) / (with_one - others) * MIB
+        let reserves = (self.served_datasets() - 1) * (memory / node::RESERVES_PER_MEMORY);
+        let usual = data_bytes_within(memory) - reserves;
+        let quota = usual - self.history_beyond_floors(memory).min(usual / 2);
+        (quota / MIB).max(1) * MIB
+    }
+
+    /// A history that the file sets never gives way, so it takes its further room from the quota.
+    fn history_beyond_floors(&self, memory: u64) -> u64 {
+        if !self.states(HISTORY_BYTES) {
+            return 0;
+        }
+        let served = self.served_datasets();
+        let floors = memory / HISTORY_PARTS.0 + (served - 1) * (memory / HISTORY_PARTS.1);
+        (served * self.limits.history_bytes).saturating_sub(floors)
     }
 
     /// Sets a key, unless the file does.
@@ -257,67 +263,56 @@ impl Configuration {
         keys
     }
 
-    /// The memory and the disk of a member whose limits are all reached.
-    pub(crate) fn need(&self) -> Need {
-        self.need_with(self.limits.quota_hard_bytes)
+    /// The limits of the member that this file describes. Without `limits.memory_bytes`, it runs on this machine.
+    fn planned_limits(&self) -> node::Limits {
+        if self.memory_bytes.is_some() { self.limits } else { self.adaptive_limits() }
     }
 
-    fn need_with(&self, quota_hard_bytes: u64) -> Need {
-        let limits = node::Limits { quota_hard_bytes, ..self.limits };
-        let protocols = with_tables().count() as u64;
-        let data = quota_hard_bytes + (protocols - 1) * limits.quota_reserve_bytes();
-        // The allocator rounds sizes up. A quota that counts no rows needs room for them: as much again for rows of 80 bytes.
-        let state = if limits.quota_row_bytes > 0 { data + data / 8 } else { 2 * data };
-        let short_histories = (protocols - 1) * limits.short_history_bytes.min(limits.history_bytes);
-        let history = (limits.history_bytes + short_histories).min(limits.total_history_bytes);
-        let decisions = protocols * 2 * limits.decision_records as u64 * DECISION_BYTES;
-        // Beside the budget stand open streams and waiting events: see `Memory::has_room_to_keep` and `Hub::with_half_limit`.
-        let eighths = if limits.memory_bytes.is_some() { 8 + 2 + 3 } else { 8 + 7 + 2 * protocols };
-        // Peers share the entries in memory. One that is fed from the disk fills at most half of its queue.
-        let log = limits.uncommitted_bytes + limits.peer_queue_bytes + BACKUP_BYTES;
-        let cost = |key: &MemoryKey| key.unit_bytes * self.number(key.name).unwrap_or(0);
-        let parts = [
-            ("data", COPIES * state),
-            ("history", COPIES * history),
-            ("decisions", decisions),
-            ("log", log as u64),
-            ("clients", limits.client_memory_bytes as u64 / 8 * eighths),
-            ("connections", self.clients.connections as u64 * CONNECTION_BYTES),
-            ("protocols", self.memory_keys().iter().filter(|key| key.unit_bytes > 0).map(cost).sum()),
-            ("program", PROGRAM_BYTES + (FRONT_ENDS.len() * self.clients.threads) as u64 * THREAD_BYTES),
-        ];
+    /// The disk of a member whose quota is full.
+    pub(crate) fn need(&self) -> Need {
+        let limits = self.planned_limits();
+        let quota = node::Quota::of(&limits);
+        let served = self.served_datasets();
+        let data = quota.hard_bytes + (served - 1) * quota.reserve_bytes;
+        let short_history = limits.short_history_bytes.min(limits.short_history_floor_bytes);
+        let history = limits.history_bytes.min(limits.history_floor_bytes) + (served - 1) * short_history;
+        let decisions = served * 2 * limits.decision_records as u64 * DECISION_BYTES;
+
         let segments = SPARE_SEGMENTS + limits.reserve_segments as u64;
         let log_bytes = 2 * limits.snapshot_log_bytes + segments * limits.segment_bytes;
         let disk_bytes = log_bytes + limits.catch_up_log_bytes + SNAPSHOTS * (data + history + decisions);
-        Need { parts, log_bytes, disk_bytes }
+        Need { log_bytes, disk_bytes }
     }
 
-    /// The quota and the need, in one line for people.
+    /// The quota, the memory and the disk, in one line for people.
     pub(crate) fn sizing(&self) -> String {
-        let need = self.need();
+        let limits = self.planned_limits();
+        let place = if limits.is_memory_found { " that this machine allows" } else { "" };
+        let memory = limits.memory_bytes.map(|bytes| format!(" for the {} of memory{place}", size(bytes)));
         format!(
-            "quota.hard_bytes is {}. At all its limits, the member needs {} of disk and {} of memory: {}",
-            size(self.limits.quota_hard_bytes),
-            size(need.disk_bytes),
-            size(need.memory_bytes()),
-            need.shown_parts()
+            "quota.hard_bytes is {}{}. With a full quota, the member needs {} of disk",
+            size(node::Quota::of(&limits).hard_bytes),
+            memory.unwrap_or_default(),
+            size(self.need().disk_bytes)
         )
     }
 
-    /// The warning that the keys of the file do not fit into `limits.memory_bytes`.
+    /// The warning that the quota or the history that the file sets does not fit into `limits.memory_bytes`.
     pub(crate) fn excess(&self) -> Option<String> {
         let memory = self.limits.memory_bytes?;
-        let need = self.need();
-        if need.memory_bytes() <= memory {
+        let allowed = self.limits.quota_hard_bytes + self.history_beyond_floors(memory);
+        let room = data_bytes_within(memory);
+        if allowed <= room {
             return None;
         }
-        let sizes = [REQUEST_BYTES, "limits.entry_bytes", CHANGE_BYTES];
-        let keys: Vec<_> = self.derived_keys().into_iter().chain(sizes).filter(|key| self.states(key)).collect();
+
+        let keys: Vec<_> = [HARD_QUOTA, HISTORY_BYTES].into_iter().filter(|key| self.states(key)).collect();
         Some(format!(
-            "limits.memory_bytes is {}, but the other keys allow {} ({}): raise it, or lower or remove {}",
+            "limits.memory_bytes is {}, which has room for {} of data and history, but the other keys allow {}: raise it, or lower \
+             or remove {}",
             size(memory),
-            size(need.memory_bytes()),
-            need.shown_parts(),
+            size(room),
+            size(allowed),
             keys.join(", ")
         ))
     }

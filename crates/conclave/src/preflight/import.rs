@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use backup::check_backup;
-use node::Limits;
+use node::Quota;
 use plumbing::human::size;
 
 use super::finding::{Check, Finding};
@@ -23,8 +23,9 @@ pub(super) fn check(backup: &Path, configuration: &Configuration) -> Vec<Finding
             return vec![Finding::error(Check::Import, message)];
         }
     };
-    let bytes = tables.iter().map(|table| table.bytes + table.rows * configuration.limits.quota_row_bytes).sum();
-    let mut findings: Vec<Finding> = judge_size(backup, bytes, &configuration.limits).into_iter().collect();
+    let quota = Quota::of(&configuration.adaptive_limits());
+    let bytes = tables.iter().map(|table| table.bytes + table.rows * quota.row_bytes).sum();
+    let mut findings: Vec<Finding> = judge_size(backup, bytes, &quota).into_iter().collect();
     for front_end in FRONT_ENDS {
         let settings = configuration.protocols.of(front_end);
         let protocol = (front_end.protocol)(settings);
@@ -37,18 +38,18 @@ pub(super) fn check(backup: &Path, configuration: &Configuration) -> Vec<Finding
     findings
 }
 
-fn judge_size(backup: &Path, bytes: u64, limits: &Limits) -> Option<Finding> {
-    let (finding, key, limit, effect): (fn(_, String) -> _, _, _, _) = if bytes > limits.quota_hard_bytes {
-        (Finding::error, "quota.hard_bytes", limits.quota_hard_bytes, "the member would refuse writes")
-    } else if bytes > limits.quota_soft_bytes {
-        (Finding::warning, "quota.soft_bytes", limits.quota_soft_bytes, "little room is left")
+fn judge_size(backup: &Path, bytes: u64, quota: &Quota) -> Option<Finding> {
+    let (finding, key, limit, effect): (fn(_, String) -> _, _, _, _) = if bytes > quota.hard_bytes {
+        (Finding::error, "quota.hard_bytes", quota.hard_bytes, "the member would refuse writes")
+    } else if bytes > quota.soft_bytes {
+        (Finding::warning, "quota.soft_bytes", quota.soft_bytes, "little room is left")
     } else {
         return None;
     };
     let backup = backup.display();
     let bytes = size(bytes);
     let limit = size(limit);
-    let raised = if limits.quota_row_bytes > 0 { "limits.memory_bytes" } else { key };
+    let raised = if quota.row_bytes > 0 { "the memory, and limits.memory_bytes if it is set" } else { key };
     Some(finding(Check::Import, format!("{backup} has {bytes} of data, {key} is {limit}: {effect}. Raise {raised}")))
 }
 
@@ -68,8 +69,8 @@ mod tests {
 
     #[test]
     fn data_beyond_the_quota_are_an_error_and_long_values_a_warning() {
-        let limits = Limits { quota_soft_bytes: 1 << 30, quota_hard_bytes: 2 << 30, ..Limits::default() };
-        let judged = |bytes| judge_size(Path::new("b"), bytes, &limits);
+        let limits = node::Limits { quota_soft_bytes: 1 << 30, quota_hard_bytes: 2 << 30, ..node::Limits::default() };
+        let judged = |bytes| judge_size(Path::new("b"), bytes, &Quota::of(&limits));
         let error =
             "b has 3 GiB of data, quota.hard_bytes is 2 GiB: the member would refuse writes. Raise quota.hard_bytes";
         assert_eq!(judged(3 << 30), Some(Finding::error(Check::Import, error)));

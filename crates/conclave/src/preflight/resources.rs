@@ -34,21 +34,16 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     findings
 }
 
+/// Without `limits.memory_bytes`, the member fits itself to its container or machine.
 fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
-    let limits = &configuration.limits;
-    let need = configuration.need().memory_bytes().max(limits.memory_bytes.unwrap_or(0));
-    let too_little = |bytes: &u64| !container::has_room(*bytes, need);
+    let stated = configuration.limits.memory_bytes?;
+    let too_little = |bytes: &u64| !container::has_room(*bytes, stated);
     let least = if let Some(limit) = limit.filter(too_little) {
         format!("its container (cgroup) allows {}", size(limit))
     } else {
         format!("{} of memory are free", size(free.filter(too_little)?))
     };
-    let change = if limits.memory_bytes.is_some() { "lower" } else { "set" };
-    let message = format!(
-        "quota.hard_bytes is {} and the member may take {}, but {least}: add memory, or {change} limits.memory_bytes",
-        size(limits.quota_hard_bytes),
-        size(need)
-    );
+    let message = format!("limits.memory_bytes is {}, but {least}: add memory, or lower that key", size(stated));
     Some(Finding::warning(Check::Memory, message))
 }
 
@@ -99,12 +94,14 @@ mod tests {
     const GIB: u64 = 1 << 30;
 
     #[test]
-    fn the_need_is_compared_with_the_memory() {
-        let configuration = Configuration::default();
-        let need = configuration.need().memory_bytes();
+    fn the_key_is_compared_with_the_memory() {
+        let mut configuration = Configuration::default();
+        assert_eq!(judge_memory(Some(GIB), Some(GIB), &configuration), None);
+
+        let need = 16 * GIB;
+        configuration.limits.memory_bytes = Some(need);
         let judged = |free, limit| judge_memory(free, limit, &configuration).map(|finding| finding.message);
-        let head = format!("quota.hard_bytes is 8 GiB and the member may take {}", size(need));
-        let told = |least| Some(format!("{head}, but {least}: add memory, or set limits.memory_bytes"));
+        let told = |least| Some(format!("limits.memory_bytes is 16 GiB, but {least}: add memory, or lower that key"));
         assert_eq!(judged(Some(GIB), Some(12 * GIB)), told("its container (cgroup) allows 12 GiB"));
         assert_eq!(judged(Some(GIB), Some(need)), told("1 GiB of memory are free"));
         assert_eq!([judged(Some(need), None), judged(None, None)], [None, None]);
@@ -118,9 +115,8 @@ mod tests {
     fn keys_that_exceed_the_limit_are_told_on_any_machine() {
         let mut configuration = Configuration::default();
         configuration.limits.memory_bytes = Some(GIB);
-        let text = "limits.memory_bytes is 1 GiB, but the other keys allow ";
+        let text = "limits.memory_bytes is 1 GiB, which has room for ";
         assert!(check(&configuration).iter().any(|finding| finding.message.starts_with(text)));
-        assert!(judge_memory(None, Some(GIB), &configuration).unwrap().message.contains("its container"));
     }
 
     #[test]

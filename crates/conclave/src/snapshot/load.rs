@@ -177,7 +177,7 @@ fn check_room(report: &LoadReport, name: &str, present: &DataUsage, source: &Sou
             "quota exceeded: the load needs {needed} bytes, {name}.quota_bytes = {limit}. Raise it. Nothing was changed"
         );
     }
-    let limits = node::Limits { quota_row_bytes: report.quota_row_bytes, ..node::Limits::default() };
+    let limits = node::Quota { row_bytes: report.quota_row_bytes, ..node::Quota::of(&node::Limits::default()) };
     let needed = needed + limits.row_overhead(source.state, source.tables);
     let raised = if report.quota_row_bytes > 0 { "limits.memory_bytes" } else { "the quota" };
     let used = report.state_bytes.saturating_sub(present.staged_bytes);

@@ -132,6 +132,7 @@ fn the_screen_shows_what_holds_memory_and_disk() {
     let memory = admin::MemoryReport {
         resident_bytes: Some(5 << 20),
         limit_bytes: None,
+        quota_source: node::QuotaSource::Setting,
         history_bytes: 7,
         log_bytes: 8,
         client_bytes: 9,

@@ -6,6 +6,7 @@ mod healing;
 mod init_again;
 mod kit;
 mod kubernetes;
+mod memory;
 mod preflight;
 mod serving;
 mod slips;

@@ -115,10 +115,10 @@ impl fmt::Display for Reason {
             }
             Reason::OverQuota { bytes, limit, details } => write!(
                 formatter,
-                "quota exceeded: {bytes} bytes, {} = {limit}. Bytes by protocol: {}. Delete data or raise {}",
+                "quota exceeded: {bytes} bytes, {} = {limit}. Bytes by protocol: {}. Delete data, or {}",
                 details.key(),
                 details.usage,
-                details.remedy()
+                details.source.remedy()
             ),
             Reason::NoSpace { bytes_left, reserve_bytes } => write!(
                 formatter,

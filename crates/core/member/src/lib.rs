@@ -56,12 +56,14 @@ mod histogram;
 pub mod initial_revision;
 pub mod join;
 mod member;
+pub mod memory;
 mod message;
 mod number_map;
 pub mod numbering;
 mod options;
 mod protocol;
 mod protocols;
+mod quota;
 mod record;
 pub mod release;
 mod replay;
@@ -84,14 +86,15 @@ pub use member::{
     Published, Random, RequestTag, SnapshotRequest, SnapshotTransferStep, apply_batch,
 };
 pub use message::{
-    Decline, DiskSpace, Inventory, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, ProgressReport, Remaining,
-    RepairMessage, StreamId, Topic,
+    Decline, DiskSpace, Inventory, LeaderRequest, LeaderResponse, MemoryRoom, PeerAnswer, PeerMessage, ProgressReport,
+    Remaining, RepairMessage, StreamId, Topic,
 };
 pub use number_map::{NumberHasher, NumberMap};
 pub use numbering::id_of;
 pub use options::{Limits, MemberAddress, MemberOptions, Timing};
 pub use protocol::{Context, Expiry, LeaseRenewal, Protocol, ProtocolId, Step};
 pub use protocols::{ProtocolName, Protocols};
+pub use quota::{Quota, QuotaSource, RESERVES_PER_MEMORY};
 pub use raft::{Lane, NodeId};
 pub use record::{DurableMark, Logged, decode_logged, decode_record, encode_missing, encode_records};
 pub use replay::{LogReplay, ReplayError};

@@ -140,6 +140,8 @@ pub enum PeerMessage {
         /// The bytes of history, over all protocols, that fit on the disk.
         bytes: u64,
     },
+    /// The data for which the sender's memory has room. It is sent at each change, and on each new connection.
+    MemoryRoom(MemoryRoom),
     /// A question of a front end to the same front end on another member.
     Question {
         /// The kind of the question.
@@ -170,6 +172,17 @@ pub enum PeerMessage {
         /// The leases.
         leases: Vec<LeaseId>,
     },
+}
+
+/// A member's report of its memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryRoom {
+    /// The quota for which its memory has room.
+    pub quota_bytes: u64,
+    /// Whether its memory is [short](crate::memory).
+    pub is_short: bool,
+    /// The size of the data with which its memory has become full. `u64::MAX` while it is not full.
+    pub full_at_bytes: u64,
 }
 
 /// A message between a member that has lost entries and any of its peers. It is valid in any term.
@@ -406,6 +419,7 @@ impl PeerMessage {
             | PeerMessage::Pong { .. }
             | PeerMessage::Progress(_)
             | PeerMessage::HistoryRoom { .. }
+            | PeerMessage::MemoryRoom(_)
             | PeerMessage::Space { .. } => Lane::Control,
             PeerMessage::Forward { leader_request: LeaderRequest::Decide { .. }, .. }
             | PeerMessage::BulkPing

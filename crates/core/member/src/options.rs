@@ -101,9 +101,14 @@ impl Default for Timing {
 /// The limits of a member, each with the behaviour when it is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The memory budget of the process, if configured. It is no hard limit, but other limits derive from it. Near the
-    /// budget, the member also defragments its state and evicts slow readers.
+    /// The memory that the process may use: see [`crate::memory`]. `None` if it is unknown.
     pub memory_bytes: Option<u64>,
+    /// Whether `memory_bytes` is that of the machine or its control group, because no key sets it.
+    pub is_memory_found: bool,
+    /// The quota for which that memory has room.
+    pub memory_quota_bytes: Option<u64>,
+    /// The quota that holds while members may need memory for two copies of the data: see [`crate::release`].
+    pub two_copies_quota_bytes: Option<u64>,
     /// Bytes of one request; a larger one is refused (`Reason::TooLarge`).
     pub request_bytes: usize,
     /// How long a request may wait for a leader and its answer; then it fails (`Reason::TimedOut`).
@@ -141,8 +146,10 @@ pub struct Limits {
     pub history_bytes: u64,
     /// The history limit of a protocol whose clients read no old revisions. It is capped by `history_bytes`.
     pub short_history_bytes: u64,
-    /// Bytes of history of all protocols together; beyond it the leader compacts the largest histories.
-    pub total_history_bytes: u64,
+    /// The part of `history_bytes` that stays when the data need the room.
+    pub history_floor_bytes: u64,
+    /// The same part of `short_history_bytes`.
+    pub short_history_floor_bytes: u64,
     /// Revisions of history beyond which the leader compacts the older half.
     pub history_revisions: usize,
     /// The age beyond which the leader compacts history, however little it is. Zero: no such bound.
@@ -150,17 +157,14 @@ pub struct Limits {
     /// In a protocol whose clients read old revisions, history of up to this age may exceed its limits by the free part
     /// of the quota.
     pub young_history: Duration,
-    /// The memory of this machine, if no `memory_bytes` is configured. It bounds the young history.
-    pub machine_bytes: Option<u64>,
     /// The most records in each queue of a [decision table](state::TableId::decision_table). The oldest is evicted.
     pub decision_records: usize,
-    /// Bytes of live keys, rows and leases above which the diary, the status and the metrics warn.
+    /// `quota.soft_bytes`. The [`Quota`](crate::Quota) in force may be lower.
     pub quota_soft_bytes: u64,
-    /// Bytes of live keys, rows and leases above which writes that add data are refused (`Reason::OverQuota`).
+    /// `quota.hard_bytes`. The [`Quota`](crate::Quota) in force may be lower.
     pub quota_hard_bytes: u64,
-    /// The memory overhead that the soft and the hard quota count for each row, and twice for a row with a lease. It is
-    /// 0 unless the quota is derived from `memory_bytes`.
-    pub quota_row_bytes: u64,
+    /// Whether the file sets `quota.hard_bytes`, so that it does not follow the memory of the voters.
+    pub is_quota_stated: bool,
     /// The name of each protocol, and the bytes above which its own growth is refused (`Reason::OverQuota`).
     pub protocol_quotas: &'static [crate::ProtocolQuota],
     /// Changes that wait in a watcher's mailbox; after an overflow the watcher catches up from history. An empty
@@ -237,6 +241,9 @@ impl Default for Limits {
     fn default() -> Self {
         Limits {
             memory_bytes: None,
+            is_memory_found: false,
+            memory_quota_bytes: None,
+            two_copies_quota_bytes: None,
             request_bytes: 2 * 1024 * 1024,
             request_timeout: Duration::from_secs(7),
             slow_request: Duration::from_millis(100),
@@ -253,15 +260,15 @@ impl Default for Limits {
             peer_queue_bytes: 64 * 1024 * 1024,
             history_bytes: 512 * 1024 * 1024,
             short_history_bytes: 16 * 1024 * 1024,
-            total_history_bytes: u64::MAX,
+            history_floor_bytes: u64::MAX,
+            short_history_floor_bytes: u64::MAX,
             history_revisions: 1_000_000,
             decision_records: state::DEFAULT_DECISION_RECORDS,
             history_age: Duration::ZERO,
             young_history: Duration::ZERO,
-            machine_bytes: None,
             quota_soft_bytes: 6 * 1024 * 1024 * 1024,
             quota_hard_bytes: 8 * 1024 * 1024 * 1024,
-            quota_row_bytes: 0,
+            is_quota_stated: false,
             protocol_quotas: &[],
             mailbox_changes: 16 * 1024,
             learners: 8,

@@ -27,6 +27,8 @@ const FIRST_VERSION: u16 = 3;
 pub const BASE_VERSION: u16 = 11;
 /// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
 pub const NEWEST_VERSION: u16 = 12;
+/// From this version on, every member installs a snapshot with memory for one copy of the data, and reports its memory.
+pub const ONE_COPY_VERSION: u16 = 12;
 /// The optional tables of the base level. A new table does not belong here.
 const BASE_TABLES: [RangeInclusive<u8>; 8] =
     [0x80..=0x8d, 0x90..=0x94, 0x98..=0x99, 0xa0..=0xa0, 0xb0..=0xb4, 0xc0..=0xc9, 0xd0..=0xd6, 0xe0..=0xe2];

@@ -39,12 +39,9 @@ pub struct Status {
     pub hash_at: (u64, u128),
     /// Bytes of live keys, rows and leases.
     pub state_bytes: u64,
-    /// `quota.soft_bytes`: above it the member warns.
-    pub quota_soft_bytes: u64,
-    /// `quota.hard_bytes`: above it writes that add data are refused.
-    pub quota_hard_bytes: u64,
-    /// The part of `state_bytes` that each protocol holds, without
-    /// [`Limits::quota_row_bytes`](crate::Limits::quota_row_bytes).
+    /// The quota in force.
+    pub quota: crate::Quota,
+    /// The part of `state_bytes` that each protocol holds, without [`Quota::row_bytes`](crate::Quota::row_bytes).
     pub usage: crate::Usage,
     /// All members, in the order of their numbers.
     pub members: Vec<MemberStatus>,

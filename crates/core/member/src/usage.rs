@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use state::{History, State, TableSpec};
 
-use crate::{Limits, Protocol, ProtocolId, Protocols};
+use crate::{Limits, Protocol, ProtocolId, QuotaSource};
 
-/// Each protocol may hold `quota.hard_bytes` divided by this value, even if the other protocols have filled the quota.
-const RESERVES_PER_QUOTA: u64 = 16;
-
-/// Data and young history together take at most the machine's memory divided by this value. A snapshot can double them,
-/// and the machine may have other work.
+/// Without `limits.memory_bytes`, data and young history take at most the machine's memory divided by this value,
+/// because the machine may have other work.
 const MACHINE_PART: u64 = 8;
 
 /// The configured quota of one protocol.
@@ -51,21 +48,13 @@ pub struct QuotaRefusal {
     pub protocol: Option<ProtocolId>,
     /// The protocol whose `NAME.quota_bytes` is reached. `None`: `quota.hard_bytes` is reached.
     pub limited: Option<&'static str>,
-    /// [`Limits::quota_row_bytes`] if `quota.hard_bytes` is reached, else 0.
-    pub row_bytes: u64,
+    /// The limit that decides the quota that is reached.
+    pub source: QuotaSource,
     /// The committed data of each protocol.
     pub usage: Usage,
 }
 
 impl QuotaRefusal {
-    /// Names the setting that the operator should raise.
-    pub(crate) fn remedy(&self) -> String {
-        match self.row_bytes {
-            0 => "the quota".to_owned(),
-            bytes => format!("limits.memory_bytes: the quota follows from it, and adds {bytes} bytes for each row"),
-        }
-    }
-
     /// The configuration key of the limit that is reached.
     #[must_use]
     pub fn key(&self) -> String {
@@ -105,45 +94,12 @@ impl fmt::Display for Usage {
 }
 
 impl Limits {
-    /// The size of all data, as `quota.hard_bytes` counts it.
-    #[must_use]
-    pub fn counted_bytes(&self, state: &State) -> u64 {
-        state.bytes() + (state.rows() + state.leased_rows()) as u64 * self.quota_row_bytes
-    }
-
-    /// The bytes that `quota.hard_bytes` counts on top of these tables' size. Tiny rows take many times their size in
-    /// memory.
-    #[must_use]
-    pub fn row_overhead(&self, state: &State, tables: &[TableSpec]) -> u64 {
-        if self.quota_row_bytes == 0 {
-            return 0;
-        }
-        let tables = tables.iter().filter(|table| !table.id.is_decision_table());
-        tables.map(|table| (state.len(table.id) + state.leased_len(table.id)) as u64).sum::<u64>()
-            * self.quota_row_bytes
-    }
-
-    /// Bytes that each protocol may hold although `quota.hard_bytes` is reached.
-    #[must_use]
-    pub fn quota_reserve_bytes(&self) -> u64 {
-        self.quota_hard_bytes / RESERVES_PER_QUOTA
-    }
-
-    /// The memory that is planned for data and that they do not use, so that young history may. That includes the
-    /// reserves of the other protocols.
-    pub(crate) fn spare_bytes(&self, state: &State, protocols: &Protocols) -> u64 {
-        if self.young_history.is_zero() {
-            return 0;
-        }
-        let has_tables =
-            |quota: &&ProtocolQuota| protocols.find(quota.protocol).is_some_and(|known| !known.tables().is_empty());
-        let others = self.protocol_quotas.iter().filter(has_tables).count().saturating_sub(1) as u64;
-        (self.quota_hard_bytes + others * self.quota_reserve_bytes()).saturating_sub(self.counted_bytes(state))
-    }
-
     /// The history of all protocols that this machine's memory can hold. It is never below the usual limits.
     pub(crate) fn machine_history_bytes(&self, state: &State, protocols: usize) -> u64 {
-        let Some(machine) = self.machine_bytes.filter(|_| !self.young_history.is_zero()) else { return u64::MAX };
+        if !self.is_memory_found || self.young_history.is_zero() {
+            return u64::MAX;
+        }
+        let machine = self.memory_bytes.unwrap_or(u64::MAX);
         let usual = self.history_bytes + protocols as u64 * self.short_history_bytes;
         usual + (machine / MACHINE_PART).saturating_sub(state.bytes())
     }

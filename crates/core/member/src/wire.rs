@@ -13,7 +13,7 @@ use state::LeaseId;
 
 use crate::codec::{Reader, Writer};
 use crate::message::Remaining;
-use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, PeerAnswer, PeerMessage, Topic};
+use crate::message::{Decline, DiskSpace, LeaderRequest, LeaderResponse, MemoryRoom, PeerAnswer, PeerMessage, Topic};
 use crate::{Batch, MembershipChange, ProtocolId, Refused, StreamId};
 
 /// The number of the ensemble's only Raft group.
@@ -144,6 +144,11 @@ fn write_message(writer: &mut Writer, message: &PeerMessage) {
         PeerMessage::Compared { index, hash } => write_hash(writer, 10, *index, *hash),
         PeerMessage::Space { room } => write_disk_space(writer, *room),
         PeerMessage::HistoryRoom { bytes } => write_number(writer, 18, *bytes),
+        PeerMessage::MemoryRoom(room) => {
+            write_number(writer, 24, room.quota_bytes);
+            writer.flag(room.is_short);
+            writer.u64(room.full_at_bytes);
+        }
         PeerMessage::Held { index } => write_number(writer, 12, *index),
         PeerMessage::Announce { after, delta } => {
             writer.u8(13);
@@ -252,6 +257,11 @@ fn read_message(reader: &mut Reader) -> Option<PeerMessage> {
         16 => PeerMessage::Answer { topic: read_topic(reader)?, number: reader.u64()?, answer: read_answer(reader)? },
         17 => PeerMessage::Unfit { is_unfit: reader.flag()? },
         18 => PeerMessage::HistoryRoom { bytes: reader.u64()? },
+        24 => PeerMessage::MemoryRoom(MemoryRoom {
+            quota_bytes: reader.u64()?,
+            is_short: reader.flag()?,
+            full_at_bytes: reader.u64()?,
+        }),
         _ => return None,
     })
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,11 +19,11 @@ use crate::cutoff::{Cutoff, Cutoffs, last_view};
 use crate::diary::DiaryStore;
 use crate::hub::{Hub, Mailbox};
 use crate::inbox::{Class, Inbox, QueuedEvent};
-use crate::memory::{Memory, Share};
+use crate::memory::{Memory, Share, assured_bytes};
+use crate::old_states::Savers;
 use crate::pending::Pending;
 use crate::questions::Questions;
 use crate::reach::Reach;
-use crate::slow_readers::SlowReaders;
 use crate::timings::Timings;
 use crate::traffic::Traffic;
 use crate::view::View;
@@ -83,7 +84,8 @@ pub(crate) struct Shared {
     pub(crate) heard_at: AtomicU64,
     heartbeat: Duration,
     pub(crate) memory: Arc<Memory>,
-    pub(crate) slow_readers: Mutex<SlowReaders>,
+    pub(crate) savers: Savers,
+    pub(crate) data_folder: PathBuf,
     pub(crate) questions: Arc<Questions>,
     pub(crate) reach: Mutex<Reach>,
     diary: DiaryStore,
@@ -99,9 +101,10 @@ impl Shared {
         limits: Limits,
         heartbeat: Duration,
         diary: DiaryStore,
+        data_folder: &Path,
     ) -> Arc<Shared> {
-        let hub = Hub::new(view.revision(), limits.mailbox_changes, limits.client_memory_bytes / 8);
-        let hub = Arc::new(if limits.memory_bytes.is_some() { hub.with_half_limit() } else { hub });
+        let hub = Hub::new(view.revision(), limits.mailbox_changes, assured_bytes(&limits) / 8);
+        let hub = Arc::new(if limits.is_memory_tight() { hub.with_half_limit() } else { hub });
         Arc::new(Shared {
             inbox,
             view: ArcSwap::from_pointee(view),
@@ -120,12 +123,9 @@ impl Shared {
             confirmed_until: AtomicU64::new(0),
             heard_at: AtomicU64::new(0),
             heartbeat,
-            memory: Memory::for_protocols(
-                limits.client_memory_bytes,
-                limits.served_protocols,
-                limits.memory_bytes.is_some(),
-            ),
-            slow_readers: Mutex::default(),
+            memory: Memory::of(&limits),
+            savers: Savers::default(),
+            data_folder: data_folder.to_owned(),
             questions: Arc::default(),
             reach: Mutex::default(),
             diary,
@@ -231,13 +231,14 @@ impl Handle {
         self.meter.as_ref()
     }
 
-    /// Returns a handle that works until the state meets `condition`. Then it keeps the last earlier view, and its
-    /// requests fail as on a stopping member. The event loop tests each new state, so the condition must be cheap.
+    /// Returns a handle that works until the state meets `condition`, or is [dropped](State::dropped). Then it keeps the
+    /// last earlier view, and its requests fail as on a stopping member. The event loop tests each new state, so the
+    /// condition must be cheap.
     ///
     /// Returns `None` if the state meets the condition already.
     #[must_use]
     pub fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) -> Option<Handle> {
-        let cutoff = self.shared.cutoffs.add(&self.shared.view, condition)?;
+        let cutoff = self.shared.cutoffs.add(&self.shared.view, move |state| state.is_dropped() || condition(state))?;
         let mut handle = self.clone();
         handle.cutoff = Some(cutoff);
         Some(handle)
@@ -251,8 +252,9 @@ impl Handle {
 
     /// Resolves once the state meets `condition`, which must be cheap: see [`Handle::until`].
     pub async fn wait_for_state(&self, condition: impl Fn(&State) -> bool + Send + Sync + 'static) {
-        if let Some(handle) = self.until(condition) {
-            handle.cut_off().await;
+        let is_met = move |state: &State| !state.is_dropped() && condition(state);
+        if let Some(cutoff) = self.shared.cutoffs.add(&self.shared.view, is_met) {
+            cutoff.wait().await;
         }
     }
 
@@ -543,6 +545,12 @@ impl Handle {
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.shared.limits
+    }
+
+    /// The quota in force.
+    #[must_use]
+    pub fn quota(&self) -> crate::Quota {
+        self.shared.status.borrow().quota
     }
 
     /// Queues a linearizable read. All reads of one turn share a read index request.

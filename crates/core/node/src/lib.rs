@@ -18,6 +18,7 @@ mod inspect;
 mod leaderless;
 mod memory;
 mod numbering;
+mod old_states;
 mod open_files;
 mod options;
 mod pending;
@@ -29,7 +30,7 @@ mod resolver;
 mod restart;
 mod shell;
 mod slots;
-mod slow_readers;
+mod spool;
 mod throttle;
 mod timings;
 mod traffic;
@@ -65,9 +66,12 @@ pub use view::View;
 pub use member::{DataLoss, DiskUsage, Finding, FindingKind};
 // The diary, quotas, memory, and the start of a member.
 pub use diary::{DIARY_FOLDER, copy_diary, read_diary};
-pub use member::{ProtocolQuota, ProtocolUsage, QuotaRefusal, Usage, bytes_used};
+pub use member::{
+    ProtocolQuota, ProtocolUsage, Quota, QuotaRefusal, QuotaSource, RESERVES_PER_MEMORY, Usage, bytes_used,
+};
 pub use memory::{Charge, Memory, MemoryUse, Share};
 pub use numbering::NumberError;
+pub use old_states::Eviction;
 pub use open_files::FileBudget;
 pub use options::{Encryption, Options};
 pub use pending::Pending;
@@ -76,8 +80,8 @@ pub use questions::{Answers, QUESTION_BYTES_MAX};
 pub use resolver::{LOOKUP_TIMEOUT, LookupError, Resolver, connect, resolve};
 pub use restart::Unconfirmed;
 pub use shell::{
-    Fatal, RecoveryError, Running, StartError, check_data_folder, forbid_large_pages, lower_priority, resident_bytes,
-    start, start_with, use_small_pages,
+    Fatal, RecoveryError, Running, StartError, check_data_folder, forbid_large_pages, held_bytes, lower_priority,
+    resident_bytes, start, start_with, use_small_pages,
 };
 // The parts of the shell without threads. The simulator runs them on disks in memory, and backups use them too.
 pub use shell::{
@@ -87,7 +91,7 @@ pub use shell::{
     unfinished_recovery,
 };
 pub use slots::{Slot, Slots};
-pub use slow_readers::{Eviction, Reading, held_bytes};
+pub use spool::BackupPieces;
 pub use throttle::LogThrottle;
 pub use traffic::{PeerTraffic, SnapshotTransfers};
 

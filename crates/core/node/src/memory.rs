@@ -8,6 +8,8 @@
 //! | reserve of a protocol, and of the admin address | a sixteenth each, and at most three eighths together | its connections, while the common part is full |
 //! | small messages | an eighth | the first 64 KiB of each connection, so that keepalives never wait |
 //!
+//! The common part also ends where the process has no more free memory. The other parts are the protocols' floors.
+//!
 //! A connection holds at most an eighth of the budget. A larger message waits until its connection holds nothing else.
 //! One message larger than a reserve may overdraw the common part, so long-lived charges, as of open streams, cannot
 //! block it.
@@ -20,11 +22,11 @@ mod pool;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use self::pool::Pool;
-use crate::{ProtocolId, Reason};
+use crate::{Limits, ProtocolId, Reason};
 
 /// The configuration key of the budget.
 const KEY: &str = "limits.client_memory_bytes";
@@ -33,12 +35,30 @@ const SMALL_MESSAGE_BYTES: usize = 16 * 1024;
 /// The bytes of small messages that a connection may hold outside its share.
 const SMALL_BYTES: usize = 64 * 1024;
 
+/// While the process has no free memory, each protocol may still have one connection for this much of the budget.
+const ASSURED_BYTES_PER_CONNECTION: usize = 512 * 1024;
+
+/// The part of `limits.client_memory_bytes` from which the floors follow. With `limits.memory_bytes`, the key itself
+/// follows from the memory.
+pub(crate) fn assured_bytes(limits: &Limits) -> usize {
+    if !limits.is_memory_found {
+        return limits.client_memory_bytes;
+    }
+    let in_memory = limits.memory_margin_bytes().saturating_mul(3);
+    usize::try_from(in_memory).unwrap_or(usize::MAX).min(limits.client_memory_bytes)
+}
+
 /// The budget of one member.
 #[derive(Debug)]
 pub struct Memory {
     limit: usize,
-    /// Whether `limits.memory_bytes` is set, which leaves little memory outside the budget.
+    /// See [`assured_bytes`].
+    assured_bytes: usize,
+    /// See [`Limits::is_memory_tight`].
     is_strict: bool,
+    /// The memory that clients could still take at the last measurement.
+    free_bytes: AtomicUsize,
+    is_short: AtomicBool,
     reserve_bytes: usize,
     common: Pool,
     small: Pool,
@@ -73,15 +93,27 @@ impl Memory {
     }
 
     /// A budget of `limit` bytes, for this many served protocols and the admin address.
-    /// `is_strict` says whether the member has `limits.memory_bytes`.
+    /// `is_strict` says whether the member has little memory outside the budget.
     #[must_use]
     pub fn for_protocols(limit: usize, protocols: usize, is_strict: bool) -> Arc<Memory> {
-        let reserve_bytes = (limit / 16).min(limit / 8 * 3 / (protocols + 1));
+        Memory::with_floors(limit, limit, protocols, is_strict)
+    }
+
+    pub(crate) fn of(limits: &Limits) -> Arc<Memory> {
+        let is_strict = limits.is_memory_tight();
+        Memory::with_floors(limits.client_memory_bytes, assured_bytes(limits), limits.served_protocols, is_strict)
+    }
+
+    fn with_floors(limit: usize, assured_bytes: usize, protocols: usize, is_strict: bool) -> Arc<Memory> {
+        let reserve_bytes = (assured_bytes / 16).min(assured_bytes / 8 * 3 / (protocols + 1));
         let common = Pool::with_overdraft(limit / 2);
-        let small = Pool::new(limit / 8);
+        let small = Pool::new(assured_bytes / 8);
         Arc::new(Memory {
             limit,
+            assured_bytes,
             is_strict,
+            free_bytes: AtomicUsize::new(usize::MAX),
+            is_short: AtomicBool::new(false),
             reserve_bytes,
             common,
             small,
@@ -110,13 +142,44 @@ impl Memory {
         }))
     }
 
+    /// Records a measurement of the process.
+    pub(crate) fn measured(&self, free_bytes: u64, is_short: bool) {
+        let free_bytes = usize::try_from(free_bytes).unwrap_or(usize::MAX);
+        self.free_bytes.store(free_bytes, Ordering::Relaxed);
+        self.is_short.store(is_short, Ordering::Relaxed);
+        self.common.allow_more(free_bytes);
+    }
+
+    /// Whether the process has passed [`Limits::short_memory_bytes`].
+    #[must_use]
+    pub fn is_short(&self) -> bool {
+        self.is_short.load(Ordering::Relaxed)
+    }
+
+    /// Whether the process has this much free memory for clients.
+    #[must_use]
+    pub fn has_free(&self, bytes: usize) -> bool {
+        bytes <= self.free_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the process has memory for another connection of a protocol that has `open` ones.
+    #[must_use]
+    pub fn has_room_for_connection(&self, open: usize) -> bool {
+        open < self.assured_bytes / ASSURED_BYTES_PER_CONNECTION || self.has_free(SMALL_BYTES)
+    }
+
     /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to
-    /// `after` bytes. Such charges overdraw the budget. With `limits.memory_bytes`, a protocol gets more than a
-    /// sixteenth of the budget only while all protocols together stay within three quarters.
+    /// `after` bytes. Such charges overdraw the budget. Beyond its floor, a protocol needs free memory. In a strict
+    /// budget, all protocols together must also stay within three quarters.
     #[must_use]
     pub fn has_room_to_keep(&self, before: usize, after: usize) -> bool {
+        if after <= self.assured_bytes / 16 {
+            return true;
+        }
+
+        let more = after.saturating_sub(before);
         let held = || self.uses().values().map(|used| used.bytes).sum::<usize>();
-        !self.is_strict || after <= self.limit / 16 || held() + after.saturating_sub(before) <= self.limit / 4 * 3
+        self.has_free(more) && (!self.is_strict || held() + more <= self.limit / 4 * 3)
     }
 
     /// Each protocol's use of the budget.
@@ -219,8 +282,8 @@ impl Share {
         self.charge_of(bytes, part)
     }
 
-    /// The size of a buffer that each connection may have without a charge: `usual`, or an eighth of it under
-    /// `limits.memory_bytes`.
+    /// The size of a buffer that each connection may have without a charge: `usual`, or an eighth of it if
+    /// [memory is tight](Limits::is_memory_tight).
     #[inline]
     #[must_use]
     pub fn uncharged(&self, usual: usize) -> usize {

@@ -28,10 +28,11 @@ impl Unconfirmed {
 }
 
 impl Handle {
-    /// Whether a leader has confirmed, since this member started, that its state has all earlier commits.
+    /// Whether a leader has confirmed, since this member started, that its state has all earlier commits. A dropped state
+    /// has none.
     #[must_use]
     pub fn has_caught_up(&self) -> bool {
-        self.shared().caught_up.load(Ordering::Acquire)
+        self.shared().caught_up.load(Ordering::Acquire) && !self.shared().view.load().is_dropped()
     }
 
     /// Waits until [`Handle::has_caught_up`], for at most `limits.request_timeout`.

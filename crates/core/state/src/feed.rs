@@ -42,7 +42,12 @@ use crate::table::{History, TableId};
 
 /// The memory of one change besides its key and row: feed entry, history entry and allocation headers. It is a fixed
 /// estimate, so that all members compute the same weight.
-const CHANGE_OVERHEAD_BYTES: u64 = 224;
+pub(crate) const CHANGE_OVERHEAD_BYTES: u64 = 224;
+
+/// The memory of a deletion besides its row. Its key is in the feed, and twice in the index: for the row and the tombstone.
+pub(crate) fn deletion_bytes(key: &[u8]) -> u64 {
+    CHANGE_OVERHEAD_BYTES + 3 * key.len() as u64
+}
 
 /// The number of changes in one part of an entry. Nearly every revision has fewer. A larger revision is built and freed
 /// one part at a time.
@@ -82,6 +87,9 @@ impl Change {
             History::EventsOnly | History::Unversioned => &self.after,
         };
         let row = row.as_ref().map_or(0, |row| row.encoded().len());
+        if history == History::Kept && self.kind == ChangeKind::Delete {
+            return deletion_bytes(&self.key) + row as u64;
+        }
         CHANGE_OVERHEAD_BYTES + (self.key.len() + row) as u64
     }
 }

@@ -97,7 +97,7 @@ pub use key::Key;
 pub use lease::{Lease, LeaseId, LeaseIter, LeaseRows};
 pub use retention::Retained;
 pub use row::Row;
-pub use state::State;
+pub use state::{Lineage, State};
 pub use table::{History, TableId, TableSpec};
 pub use transaction::{Savepoint, Transaction};
 pub use tree::{Range, Tree};

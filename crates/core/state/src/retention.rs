@@ -80,7 +80,7 @@ impl Retained<'_> {
 
 impl State {
     /// The history of each protocol.
-    pub fn histories(&self) -> impl Iterator<Item = Retained<'_>> {
+    pub fn histories(&self) -> impl Iterator<Item = Retained<'_>> + Clone {
         self.feeds().iter().map(|feed| Retained { feed, newest: self.revision() })
     }
 

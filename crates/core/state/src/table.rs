@@ -211,12 +211,14 @@ impl Table {
         Replaced { before, after }
     }
 
-    /// Deletes a row at `revision`, if it is there.
-    pub(crate) fn delete(&mut self, key: &[u8], revision: u64) -> Option<Row> {
+    /// Deletes a row at `revision`, if it is there. The index gets it only if the revision before `is_readable`.
+    pub(crate) fn delete(&mut self, key: &[u8], revision: u64, is_readable: bool) -> Option<Row> {
         let before = self.rows.remove(key)?;
         self.bytes -= weight(key, &before);
-        if let Some(past) = &mut self.past {
-            past.superseded_by_delete(key, &before, revision);
+        match &mut self.past {
+            Some(past) if is_readable => past.superseded_by_delete(key, &before, revision),
+            Some(past) => past.replaced_at = revision,
+            None => {}
         }
         Some(before)
     }

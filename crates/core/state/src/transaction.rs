@@ -18,7 +18,7 @@ use bytes::Bytes;
 use crate::bulk_delete::Bulk;
 use crate::decisions::DEFAULT_DECISION_RECORDS;
 use crate::delta::{BuilderMark, DeltaBuilder, MAX_ROW_BYTES};
-use crate::feed::Pending;
+use crate::feed::{Pending, deletion_bytes};
 use crate::history::HistoryError;
 use crate::key::Key;
 use crate::lease::LeaseId;
@@ -46,6 +46,8 @@ pub struct Transaction<'a> {
     /// The records that each queue of a decision table keeps.
     pub(crate) decision_records: usize,
     peer_protocol: u16,
+    /// See [`Transaction::set_deletion_room`].
+    deletion_room: u64,
 }
 
 /// A point to which a transaction can roll back. While it exists, writes copy the tree nodes that they change.
@@ -80,6 +82,7 @@ impl<'a> Transaction<'a> {
             budget: (u64::MAX, u64::MAX),
             decision_records: DEFAULT_DECISION_RECORDS,
             peer_protocol: u16::MAX,
+            deletion_room: u64::MAX,
         }
     }
 
@@ -104,6 +107,12 @@ impl<'a> Transaction<'a> {
     /// Postpones deletions that cost more than `rows` short rows, once [`Transaction::allow_postponing`] was called.
     pub fn postpone_above(&mut self, rows: usize) {
         self.postpone_threshold = rows;
+    }
+
+    /// Sets the memory that the history of one [`Transaction::delete_range`] may take. A larger deletion compacts its
+    /// protocol's history up to itself. Watchers still get it, and the index of old versions does not grow.
+    pub fn set_deletion_room(&mut self, bytes: u64) {
+        self.deletion_room = bytes;
     }
 
     /// Promises that this transaction does not look at any row that it deletes from here on, nor puts one with such a
@@ -211,6 +220,11 @@ impl<'a> Transaction<'a> {
             return 1;
         }
         self.open_for(table);
+        if self.state.table(table).past.is_some() && rows as u64 * deletion_bytes(&first) > self.deletion_room {
+            // An earlier deletion of this transaction may have compacted already.
+            let _ = self.compact_tables(table, self.state.revision());
+        }
+
         self.delta.delete_many(table, &first, rows as u64);
         if !self.postpones(&Bulk::Following { table, first: first.clone(), rows: rows as u64 }) {
             self.state.edit_delete_many(&mut self.pending, table, &first, rows as u64);

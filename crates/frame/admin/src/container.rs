@@ -74,26 +74,24 @@ pub fn has_room(limit: u64, bytes: u64) -> bool {
     bytes < limit.saturating_add(PAGE_BYTES)
 }
 
-/// Why the member has too little memory, in its group or in its plan. `planned_bytes` is [`crate::HostOptions::memory_bytes`].
-pub(crate) fn shortage(planned_bytes: Option<u64>) -> Option<String> {
-    judge(memory_limit().unwrap_or(u64::MAX), planned_bytes, node::held_bytes())
+/// Why the member has too little memory. `stated_bytes` is `limits.memory_bytes`, and `short_bytes` the mark of short memory.
+pub(crate) fn shortage(stated_bytes: Option<u64>, short_bytes: u64) -> Option<String> {
+    judge(memory_limit().unwrap_or(u64::MAX), stated_bytes, node::held_bytes(), short_bytes)
 }
 
-/// Few members ever reach the default limits. So without a plan, a member is judged by what it holds: a snapshot can double that.
-fn judge(limit: u64, planned_bytes: Option<u64>, held_bytes: u64) -> Option<String> {
-    let allowed = format!("the container (cgroup) allows {} MiB of memory", limit >> 20);
-    match planned_bytes {
-        Some(bytes) if held_bytes > bytes => Some(format!(
-            "the member holds {} MiB, which is more than limits.memory_bytes: delete data, or raise it",
-            held_bytes >> 20
-        )),
-        Some(bytes) => (!has_room(limit, bytes)).then(|| {
-            let planned = bytes.div_ceil(1 << 20);
-            format!("{allowed}, but the member may take {planned} MiB: add memory, or lower limits.memory_bytes")
-        }),
-        None => (held_bytes > limit / 2)
-            .then(|| format!("{allowed}, and the member holds more than half: add memory, or set limits.memory_bytes")),
+fn judge(limit: u64, stated_bytes: Option<u64>, held_bytes: u64, short_bytes: u64) -> Option<String> {
+    if held_bytes > short_bytes {
+        let held = held_bytes >> 20;
+        return Some(format!(
+            "the member holds {held} MiB, which is nearly all of its memory: delete data, or add memory"
+        ));
     }
+
+    let stated = stated_bytes.filter(|bytes| !has_room(limit, *bytes))?.div_ceil(1 << 20);
+    Some(format!(
+        "the container (cgroup) allows {} MiB of memory, but limits.memory_bytes is {stated} MiB: add memory, or lower that key",
+        limit >> 20
+    ))
 }
 
 #[cfg(test)]
@@ -129,16 +127,12 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_judged_by_its_setting_or_else_by_what_it_holds() {
+    fn a_member_is_judged_by_its_setting_and_by_what_it_holds() {
         const MIB: u64 = 1 << 20;
-        assert!(
-            judge(255 * MIB, Some(256 * MIB), 0)
-                .unwrap()
-                .contains("255 MiB of memory, but the member may take 256 MiB")
-        );
-        assert_eq!(judge(256 * MIB, Some(256 * MIB + 100), 250 * MIB), None);
-        assert!(judge(u64::MAX, Some(256 * MIB), 300 * MIB).unwrap().starts_with("the member holds 300 MiB"));
-        assert_eq!(judge(256 * MIB, None, 128 * MIB), None);
-        assert!(judge(256 * MIB, None, 129 * MIB).unwrap().ends_with("set limits.memory_bytes"));
+        let too_large = judge(255 * MIB, Some(256 * MIB), 0, 210 * MIB).unwrap();
+        assert!(too_large.contains("255 MiB of memory, but limits.memory_bytes is 256 MiB"));
+        assert_eq!(judge(256 * MIB, Some(256 * MIB + 100), 200 * MIB, 210 * MIB), None);
+        assert_eq!(judge(256 * MIB, None, 200 * MIB, 210 * MIB), None);
+        assert!(judge(256 * MIB, None, 211 * MIB, 210 * MIB).unwrap().starts_with("the member holds 211 MiB"));
     }
 }

@@ -12,8 +12,10 @@ use crate::Report;
 pub struct MemoryReport {
     /// The resident memory of the process, if the system tells it.
     pub resident_bytes: Option<u64>,
-    /// `limits.memory_bytes`, if it is set.
+    /// The memory that the member may use: `limits.memory_bytes`, or that of its container or machine.
     pub limit_bytes: Option<u64>,
+    /// The limit that decides the quota.
+    pub quota_source: node::QuotaSource,
     /// The history of all protocols.
     pub history_bytes: u64,
     /// Entries of the log.
@@ -28,6 +30,7 @@ impl MemoryReport {
         MemoryReport {
             resident_bytes: node::resident_bytes(),
             limit_bytes: member.limits().memory_bytes,
+            quota_source: status.quota.source,
             history_bytes: status.usage.0.iter().map(|usage| usage.history_bytes).sum(),
             log_bytes: status.log_memory_bytes,
             client_bytes: member.memory().uses().values().map(|used| used.bytes as u64).sum(),

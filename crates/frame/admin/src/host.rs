@@ -32,8 +32,10 @@ pub struct HostOptions {
     pub members: Vec<Source>,
     /// The zones that the configuration names, by member.
     pub zones: BTreeMap<String, String>,
-    /// `limits.memory_bytes`, or the need of the other keys if that is more. `None` without the key.
+    /// `limits.memory_bytes`, if it is set.
     pub memory_bytes: Option<u64>,
+    /// The size of the process beyond which its memory is short, if that is known.
+    pub short_memory_bytes: Option<u64>,
     /// `limits.learners`.
     pub learner_limit: usize,
     /// The continuous backup, if the member keeps one.
@@ -192,7 +194,8 @@ impl Host {
         // At the first start, the data folder does not exist yet.
         let mut folders = self.options.data.ancestors().chain([Path::new(".")]);
         let disk = folders.find_map(|folder| rustix::fs::statvfs(folder).ok());
-        let memory_shortage = crate::container::shortage(self.options.memory_bytes);
+        let short_bytes = self.options.short_memory_bytes.unwrap_or(u64::MAX);
+        let memory_shortage = crate::container::shortage(self.options.memory_bytes, short_bytes);
         if let Some(shortage) = memory_shortage.as_ref().filter(|_| self.measured().files.memory_shortage.is_none()) {
             tracing::warn!("{shortage}");
         }

@@ -45,11 +45,11 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>) -> Response {
     let front_ends: Vec<_> = shared.admin.front_ends().collect();
     let quotas = handle.limits().protocol_quotas.iter();
     let report = LoadReport {
-        quota_reserve_bytes: handle.limits().quota_reserve_bytes(),
+        quota_reserve_bytes: handle.quota().reserve_bytes,
         protocol_quotas: quotas.filter_map(|quota| Some((quota.name.to_owned(), quota.bytes?))).collect(),
-        state_bytes: handle.limits().counted_bytes(&view),
-        quota_hard_bytes: handle.limits().quota_hard_bytes,
-        quota_row_bytes: handle.limits().quota_row_bytes,
+        state_bytes: handle.quota().counted_bytes(&view),
+        quota_hard_bytes: handle.quota().hard_bytes,
+        quota_row_bytes: handle.quota().row_bytes,
         request_bytes: handle.limits().request_bytes,
         protocols: frontend::datasets(&front_ends).iter().map(holdings).collect(),
     };

@@ -99,7 +99,7 @@ fn footprint(page: &mut Families, status: &Status, memory: &MemoryReport) {
     let disk = status.disk;
     let gauges = [
         ("memory_resident_bytes", "Resident memory of the process", memory.resident_bytes),
-        ("memory_limit_bytes", "limits.memory_bytes, if it is set", memory.limit_bytes),
+        ("memory_limit_bytes", "Memory that the member may use", memory.limit_bytes),
         ("memory_log_bytes", "Bytes of log entries in memory", Some(memory.log_bytes)),
         ("disk_log_bytes", "Bytes of the log files", disk.map(|disk| disk.log_bytes)),
         ("disk_snapshot_bytes", "Bytes of the snapshot files", disk.map(|disk| disk.snapshot_bytes)),
@@ -222,8 +222,8 @@ fn gauges(status: &Status) -> [Value; 20] {
             "Extra election timeout after recent pauses of members",
             status.election_allowance_milliseconds,
         ),
-        ("quota_soft_bytes", "Data size above which the member warns", status.quota_soft_bytes),
-        ("quota_hard_bytes", "Maximum data size", status.quota_hard_bytes),
+        ("quota_soft_bytes", "Data size above which the member warns", status.quota.soft_bytes),
+        ("quota_hard_bytes", "Maximum data size", status.quota.hard_bytes),
     ]
 }
 

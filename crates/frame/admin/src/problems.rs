@@ -64,7 +64,7 @@ pub fn member_problems(report: &Report) -> Vec<Problem> {
             Problem::warning(
                 "memory_limit",
                 "members with too little memory",
-                "Add memory, or set limits.memory_bytes to the container's limit. If a member holds more than that key, delete data or raise it.",
+                "Delete data, close connections and watches, or add memory. limits.memory_bytes must not exceed the container's limit.",
             ),
             report.host.as_ref().is_some_and(|host| host.memory_shortage.is_some()),
         ),
@@ -121,13 +121,9 @@ pub(crate) fn cannot_join(report: &Report) -> Option<Problem> {
 
 fn quotas(report: &Report) -> [Problem; 2] {
     let is_full = |bytes: u64, quota: u64| bytes > quota - quota / QUOTA_LEFT;
-    let is_sized = report.memory.as_ref().is_some_and(|memory| memory.limit_bytes.is_some());
-    let remedy = if is_sized {
-        "Delete data, or raise limits.memory_bytes. A quota that the file sets does not follow it."
-    } else {
-        "Delete data, or raise the quota."
-    };
-    let advice = format!("The data take {} of {}. {remedy}", size(report.state_bytes), size(report.quota_hard_bytes));
+    let remedy = report.memory.map(|memory| memory.quota_source).unwrap_or_default().remedy();
+    let [data, quota] = [report.state_bytes, report.quota_hard_bytes].map(size);
+    let advice = format!("The data take {data} of {quota}. Delete data, or {remedy}.");
     let mut full = Problem::critical(QUOTA_PROBLEMS[0], "quotas that are full", &advice);
     let mut soft = Problem::warning(QUOTA_PROBLEMS[1], "soft quotas that are exceeded", &advice);
     if is_full(report.state_bytes, report.quota_hard_bytes) {

@@ -9,7 +9,6 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use node::{Eviction, Reading};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -67,34 +66,23 @@ impl Admin {
         let revision = view.revision();
         let own = handle.status().id;
         let (pieces, reader) = mpsc::channel(PIECES);
-        let eviction = handle.slow_reader(Reading::Backup);
+        let mut blocks = backup::backup_pieces(&view, own);
+        let piped = handle.backup(&view, move |pipe| blocks.try_for_each(|block| pipe.write_all(&block)));
+        let piped = piped.map_err(|error| format!("no backup: {error}"))?;
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            pass_on(backup::backup_pieces(&view, own), pieces, TIMEOUT, eviction);
+            pass_on(piped, pieces, TIMEOUT);
         });
         Ok((revision, Body::from_stream(ReceiverStream::new(reader))))
     }
 }
 
-/// Gives the reader one piece after another, until it is gone, takes none for too long, or is evicted. Blocks its thread meanwhile.
-fn pass_on(
-    pieces: impl Iterator<Item = Bytes>,
-    reader: mpsc::Sender<io::Result<Bytes>>,
-    limit: Duration,
-    mut eviction: Eviction,
-) {
+/// Gives the reader one piece after another, until it is gone or takes none for too long. Blocks its thread meanwhile.
+fn pass_on(pieces: impl Iterator<Item = io::Result<Bytes>>, reader: mpsc::Sender<io::Result<Bytes>>, limit: Duration) {
     let runtime = Handle::current();
     for piece in pieces {
-        let is_sent = runtime.block_on(async {
-            tokio::select! {
-                biased;
-                sent = reader.send_timeout(Ok(piece), limit) => sent.is_ok(),
-                () = &mut eviction => {
-                    tracing::warn!("backup cancelled: limits.memory_bytes has no room for a second one. Retry later");
-                    false
-                }
-            }
-        });
+        let piece = piece.inspect_err(|error| tracing::warn!("backup failed: {error}"));
+        let is_sent = runtime.block_on(reader.send_timeout(piece, limit)).is_ok();
         if !is_sent {
             // A reader that goes on must not take the part for the whole. That holds no thread and no state.
             runtime.spawn(async move { reader.send(Err(io::ErrorKind::TimedOut.into())).await });
@@ -109,14 +97,10 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_reader_that_hangs_holds_nothing_and_does_not_take_a_part_for_the_whole() {
-        breaks_off(Duration::from_millis(1), Box::pin(std::future::pending())).await;
-        breaks_off(Duration::MAX, Box::pin(async {})).await;
-    }
-
-    async fn breaks_off(limit: Duration, eviction: Eviction) {
         let (pieces, mut reader) = mpsc::channel(1);
         let all = ["one", "two", "three"].map(Bytes::from);
-        let sender = tokio::task::spawn_blocking(move || pass_on(all.into_iter(), pieces, limit, eviction));
+        let sender =
+            tokio::task::spawn_blocking(move || pass_on(all.into_iter().map(Ok), pieces, Duration::from_millis(1)));
         sender.await.unwrap();
         assert_eq!(reader.recv().await.unwrap().unwrap(), "one");
         assert_eq!(reader.recv().await.unwrap().unwrap_err().kind(), io::ErrorKind::TimedOut);

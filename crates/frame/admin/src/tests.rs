@@ -41,8 +41,7 @@ pub(crate) fn leading() -> Status {
         compacted: 3,
         hash_at: (9, 0xabc),
         state_bytes: 123,
-        quota_soft_bytes: 200,
-        quota_hard_bytes: 400,
+        quota: node::Quota { soft_bytes: 200, hard_bytes: 400, ..node::Quota::of(&node::Limits::default()) },
         usage: node::Usage(vec![node::ProtocolUsage {
             protocol: node::ProtocolId(1),
             name: "one",

@@ -69,7 +69,12 @@ impl Recipients {
         Encryptor::with_recipients(std::iter::once(&first as &dyn Recipient).chain(others))
     }
 
-    fn put(&self, store: &mut dyn ObjectStore, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(
+        &self,
+        store: &mut dyn ObjectStore,
+        name: &str,
+        pieces: &mut dyn Iterator<Item = io::Result<Bytes>>,
+    ) -> io::Result<u64> {
         let encryptor = self.encryptor(name).map_err(|_| io::Error::other("the name does not fit a header of age"))?;
         let output = RefCell::new(Vec::new());
         let mut writer = Some(encryptor.wrap_output(Output(&output))?);
@@ -77,12 +82,13 @@ impl Recipients {
             while output.borrow().is_empty() {
                 let mut open = writer.take()?;
                 let written = match pieces.next() {
-                    Some(piece) => open.write_all(&piece).map(|()| Some(open)),
+                    Some(Ok(piece)) => open.write_all(&piece).map(|()| Some(open)),
+                    Some(Err(error)) => return Some(Err(error)),
                     None => open.finish().map(|_| None),
                 };
                 writer = written.expect("memory takes every write");
             }
-            Some(Bytes::from(output.take()))
+            Some(Ok(Bytes::from(output.take())))
         });
         store.put(name, &mut encrypted)
     }
@@ -255,7 +261,7 @@ impl ObjectStore for Encrypted {
         self.store.listed_bytes()
     }
 
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
         match &self.keys {
             Keys::Public(recipients) => recipients.put(&mut *self.store, name, pieces),
             Keys::Secret(_) => Err(io::Error::new(ErrorKind::Unsupported, "cannot encrypt it without a public key")),

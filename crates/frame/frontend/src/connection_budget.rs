@@ -1,9 +1,10 @@
 //! The limit on connections for all protocols together. Each protocol has a reserve, so one protocol cannot take all of it. Knows no
 //! socket.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
+use node::Memory;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The configuration key of the budget. The limit on open files can lower it.
@@ -16,6 +17,8 @@ pub struct ConnectionBudget {
     reserve: usize,
     common: Arc<Semaphore>,
     remedy: &'static str,
+    /// The memory of the running member.
+    memory: Arc<RwLock<Option<Arc<Memory>>>>,
 }
 
 /// One protocol's view of the budget.
@@ -41,7 +44,13 @@ impl ConnectionBudget {
     pub fn new(limit: usize, protocols: usize, remedy: &'static str) -> ConnectionBudget {
         let protocols = protocols.max(4);
         let reserve = limit / (2 * protocols).max(16);
-        ConnectionBudget { limit, reserve, common: Arc::new(Semaphore::new(limit - protocols * reserve)), remedy }
+        let common = Arc::new(Semaphore::new(limit - protocols * reserve));
+        ConnectionBudget { limit, reserve, common, remedy, memory: Arc::default() }
+    }
+
+    /// From now on, a connection also needs room in this memory.
+    pub fn draw_on(&self, memory: &Arc<Memory>) {
+        *self.memory.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(memory));
     }
 
     /// The connections that a protocol without any can open now.
@@ -90,6 +99,11 @@ impl ConnectionShare {
     /// Counts a new connection, unless the protocol's reserve and the common part are full. [`crate::Incoming`] calls it for clients.
     #[must_use]
     pub fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
+        if !self.has_memory() {
+            self.count_refusal();
+            return None;
+        }
+
         let parts = [&self.reserve, &self.budget.common];
         let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
             self.count_refusal();
@@ -97,6 +111,11 @@ impl ConnectionShare {
         };
         self.open.fetch_add(1, Ordering::Relaxed);
         Some(BudgetPermit { share: Arc::clone(self), _permit: permit })
+    }
+
+    fn has_memory(&self) -> bool {
+        let memory = self.budget.memory.read().unwrap_or_else(PoisonError::into_inner);
+        memory.as_ref().is_none_or(|memory| memory.has_room_for_connection(self.open()))
     }
 
     /// Counts a refused connection.
@@ -107,13 +126,14 @@ impl ConnectionShare {
     /// The step that gives the budget more room, as a sentence without its full stop.
     #[must_use]
     pub fn remedy(&self) -> &'static str {
-        self.budget.remedy
+        if self.has_memory() { self.budget.remedy } else { "The member's memory is nearly full: add memory" }
     }
 
     /// The log line for a refused connection.
     #[must_use]
     pub fn refusal(&self, protocol: &str) -> String {
-        let ConnectionBudget { limit, remedy, .. } = &self.budget;
+        let limit = self.budget.limit;
+        let remedy = self.remedy();
         let open = self.open();
         format!("too many connections: {protocol} has {open}, and the limit for all protocols is {limit}. {remedy}")
     }

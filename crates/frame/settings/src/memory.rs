@@ -1,4 +1,4 @@
-//! Keys that bound memory: how their defaults follow from `limits.memory_bytes`, and what their values cost. Knows none of them.
+//! Keys that bound memory: how their defaults follow from `limits.memory_bytes`. Knows none of them.
 
 use crate::MIB;
 
@@ -12,23 +12,15 @@ pub struct MemoryKey {
     pub name: &'static str,
     /// Its default with [`LEAST_MEMORY_BYTES`].
     pub least: u64,
-    /// The memory for each unit of its value. 0: the quota or the budget of clients counts that memory.
-    pub unit_bytes: u64,
     /// If a file sets one of these keys, the default stays as it is, because a lower one would override that key.
     pub unless: &'static [&'static str],
 }
 
 impl MemoryKey {
-    /// A key whose memory another limit counts.
+    /// A key with this default in the least memory.
     #[must_use]
     pub const fn new(name: &'static str, least: u64) -> MemoryKey {
-        MemoryKey { name, least, unit_bytes: 0, unless: &[] }
-    }
-
-    /// The same key with [`MemoryKey::unit_bytes`].
-    #[must_use]
-    pub const fn costing(self, unit_bytes: u64) -> MemoryKey {
-        MemoryKey { unit_bytes, ..self }
+        MemoryKey { name, least, unless: &[] }
     }
 
     /// The same key, which keeps its usual default in a file that sets one of `others`.

@@ -64,11 +64,11 @@ impl Values for RocketMqSettings {
     fn memory_keys(&self) -> Vec<MemoryKey> {
         vec![
             MemoryKey::new("rocketmq.max_request_bytes", 4 * MIB),
-            MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
+            MemoryKey::new("rocketmq.route_cache_bytes", MIB),
             // Registrations pass the quota, so these keep the routes near the protocol's reserve.
             MemoryKey::new("rocketmq.brokers", 256),
-            MemoryKey::new("rocketmq.topics", 8192),
-            MemoryKey::new("rocketmq.route_bytes", MIB / 2).unless(&["rocketmq.topics"]),
+            MemoryKey::new("rocketmq.topics", 16_384),
+            MemoryKey::new("rocketmq.route_bytes", 2 * MIB).unless(&["rocketmq.topics"]),
         ]
     }
 }

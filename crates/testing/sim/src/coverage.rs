@@ -59,6 +59,7 @@ const ESSENTIAL: &[&str] = &[
     "starts that could not read",
     "starts that found damage",
     "starts that lacked acknowledged entries",
+    "states dropped for a snapshot",
     "writes given up",
 ];
 

@@ -19,9 +19,9 @@ async fn the_least_memory_takes_the_largest_writes_until_its_quota_refuses_them(
     solo.sections = "\n[limits]\nmemory_bytes = \"256MiB\"\n".to_owned();
     solo.start("true");
     let client = Client::new(&[&solo.addresses[ETCD]]);
-    for taken in 0..32_u8 {
+    for taken in 0..80_u8 {
         if let Err(refusal) = client.put([taken], vec![0; 1_500_000]).await {
-            assert!(taken >= 14 && refusal.to_string().contains("database space exceeded"), "{taken}: {refusal}");
+            assert!(taken >= 56 && refusal.to_string().contains("database space exceeded"), "{taken}: {refusal}");
             test_kit::wait_until("the name of the key", || solo.log().contains("raise limits.memory_bytes"));
             return;
         }

@@ -31,8 +31,8 @@ pub trait ObjectStore: Send {
     /// write has taken effect completely or not at all.
     ///
     /// # Errors
-    /// The store fails.
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64>;
+    /// The store fails, or a piece does.
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64>;
 
     /// Opens an object for sequential reading.
     ///
@@ -115,7 +115,12 @@ impl<S: Storage> FolderStore<S> {
     }
 
     /// Writes and syncs the file `unfinished`, then renames it to `name`.
-    fn write(&mut self, unfinished: &str, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn write(
+        &mut self,
+        unfinished: &str,
+        name: &str,
+        pieces: &mut dyn Iterator<Item = io::Result<Bytes>>,
+    ) -> io::Result<u64> {
         let created = self.folder().create(unfinished);
         let file = match created {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -128,6 +133,7 @@ impl<S: Storage> FolderStore<S> {
         let mut written = 0;
         let mut synced = 0;
         for piece in pieces {
+            let piece = piece?;
             self.folder().write_at(&file, written, &[IoSlice::new(&piece)])?;
             written += piece.len() as u64;
             crash_site("backup.after-piece");
@@ -154,7 +160,7 @@ impl<S: Storage> ObjectStore for FolderStore<S> {
         Ok(names)
     }
 
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
         let unfinished = format!("{name}{UNFINISHED}");
         let put = self.write(&unfinished, name, pieces);
         if put.is_err() {

@@ -72,7 +72,7 @@ mod tests {
             Ok(())
         }
 
-        fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+        fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
             Err(io::ErrorKind::Unsupported.into())
         }
 

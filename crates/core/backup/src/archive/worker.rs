@@ -219,6 +219,12 @@ fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
     let mut uploader = lock(shared);
     // The member publishes its view before it sends the entries here, so the view includes all pending entries.
     let view = uploader.member.view();
+    if view.is_dropped() {
+        // The entries wait in the log, as they do while the store fails.
+        uploader.is_failing = true;
+        return;
+    }
+
     uploader.detect_skipped_entries(&view);
     uploader.observe();
     let result = uploader.put_entries(&view);
@@ -242,7 +248,8 @@ fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
         let object = copy.object;
         let shared = Arc::clone(shared);
         let options = uploader.options.clone();
-        if let Err(error) = spawn("backup-copy", move || put_copy(&shared, &options, copy)) {
+        let copy = copy.piped(&uploader.member, &view);
+        if let Err(error) = copy.and_then(|copy| spawn("backup-copy", move || put_copy(&shared, &options, copy))) {
             uploader.finish_copy(object, &Err(error));
         }
     }
@@ -366,7 +373,7 @@ impl Uploader {
 /// Updates the backup's lag from the member's current state. `saved` is the newest entry that can be restored.
 fn observe(member: &Handle, options: &BackupOptions, saved: u64) {
     let view = member.view();
-    if view.members.ensemble_id == 0 {
+    if view.members.ensemble_id == 0 || view.is_dropped() {
         return;
     }
     let revision = view.state.revision();

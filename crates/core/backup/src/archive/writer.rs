@@ -8,6 +8,7 @@ use std::io;
 
 use bytes::Bytes;
 use raft::{Entry, NodeId};
+use state::State;
 use tracing::warn;
 
 use super::expiry::has_other_keys;
@@ -18,7 +19,7 @@ use super::{Object, ObjectStore, encode_entries, named};
 use crate::BackupOptions;
 use crate::backup_file::backup_pieces;
 use member::Archived;
-use node::{AppliedEntry as Applied, Batch, View};
+use node::{AppliedEntry as Applied, Batch, Handle, View};
 
 /// Pending entries of this total size are uploaded before the flush interval ends.
 const OBJECT_BYTES: usize = 4 << 20;
@@ -60,10 +61,17 @@ pub(super) struct FullCopy {
     pub(super) object: Object,
     /// The leader's time of its last change.
     pub(super) time_milliseconds: u64,
-    pieces: Box<dyn Iterator<Item = Bytes> + Send>,
+    pieces: Box<dyn Iterator<Item = io::Result<Bytes>> + Send>,
 }
 
 impl FullCopy {
+    /// Lets the copy release `state`, from which it is made, when the member needs that memory.
+    pub(super) fn piped(self, member: &Handle, state: &State) -> io::Result<FullCopy> {
+        let mut pieces = self.pieces;
+        let piped = member.backup(state, move |pipe| pieces.try_for_each(|piece| pipe.write_all(&piece?)))?;
+        Ok(FullCopy { pieces: Box::new(piped), ..self })
+    }
+
     /// Uploads the copy. Pass the result to [`ArchiveWriter::finish_copy`].
     pub(super) fn put(mut self, store: &mut dyn ObjectStore) -> io::Result<u64> {
         let name = self.object.name();
@@ -190,7 +198,7 @@ impl ArchiveWriter {
             let first = self.first;
             let last = self.first + self.waiting.len() as u64 - 1;
             let object = Object::Entries { ensemble, first, last };
-            let put = store.put(&object.name(), &mut std::iter::once(encode_entries(first - 1, &self.waiting)));
+            let put = store.put(&object.name(), &mut std::iter::once(Ok(encode_entries(first - 1, &self.waiting))));
             let bytes = put.map_err(|problem| named(&object.name(), &problem))?;
             progress.reached = last;
             if progress.newest_snapshot == 0 {
@@ -254,7 +262,7 @@ impl ArchiveWriter {
             return;
         }
         self.newest.time_milliseconds = view.state.time_milliseconds();
-        let refusal = store.put(NEWEST, &mut std::iter::once(self.newest.encode())).err();
+        let refusal = store.put(NEWEST, &mut std::iter::once(Ok(self.newest.encode()))).err();
         if let Some(error) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
             warn!(
                 "cannot write the object `{NEWEST}` of the backup: {error}. A restore may not notice deleted objects"
@@ -351,7 +359,7 @@ impl ArchiveWriter {
         self.is_copying = true;
         let object =
             Object::Snapshot { ensemble, index: view.index, revision: view.state.revision(), time_milliseconds };
-        FullCopy { object, time_milliseconds, pieces: Box::new(backup_pieces(view, self.own)) }
+        FullCopy { object, time_milliseconds, pieces: Box::new(backup_pieces(view, self.own).map(Ok)) }
     }
 
     /// Records the result of a full copy's upload.

@@ -72,13 +72,13 @@ impl ObjectStore for Store {
         Ok(folders)
     }
 
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
         let mut bucket = self.lock();
         bucket.hanging += 1;
         let hangs = |bucket: &mut Bucket| bucket.hangs.is_some_and(|ending| name.ends_with(ending));
         let mut bucket = self.bucket.1.wait_while(bucket, hangs).unwrap();
         bucket.hanging -= 1;
-        bucket.objects.insert(format!("{}{name}", self.prefix), pieces.flatten().collect());
+        bucket.objects.insert(format!("{}{name}", self.prefix), pieces.collect::<io::Result<Vec<Bytes>>>()?.concat());
         Ok(1)
     }
 

@@ -109,6 +109,7 @@ fn samples_of_front_ends() -> Vec<PeerMessage> {
         answer(PeerAnswer::Silent),
         PeerMessage::Unfit { is_unfit: true },
         PeerMessage::HistoryRoom { bytes: 5 },
+        PeerMessage::MemoryRoom(crate::MemoryRoom { quota_bytes: 6, is_short: true, full_at_bytes: 7 }),
     ]
 }
 

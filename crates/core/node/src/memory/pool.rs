@@ -14,6 +14,8 @@ pub(super) struct Pool {
     pub(super) size: usize,
     /// A request above this size is granted as soon as this many bytes are free.
     largest: usize,
+    /// The part of `size` for which the process has memory.
+    usable: AtomicUsize,
     held: AtomicUsize,
     waiters: AtomicUsize,
     /// The first waiter holds it. Tokio's mutex is fair.
@@ -32,7 +34,15 @@ impl Pool {
     pub(super) fn new(size: usize) -> Pool {
         let held = AtomicUsize::new(0);
         let waiters = AtomicUsize::new(0);
-        Pool { size, largest: usize::MAX, held, waiters, queue: Mutex::new(()), freed: Notify::new() }
+        Pool {
+            size,
+            largest: usize::MAX,
+            usable: AtomicUsize::new(size),
+            held,
+            waiters,
+            queue: Mutex::new(()),
+            freed: Notify::new(),
+        }
     }
 
     /// A pool that grants any request once an eighth of it is free, even beyond its size (an *overdraft*). Otherwise
@@ -56,6 +66,12 @@ impl Pool {
         (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes)).then(|| Taken(self, bytes))
     }
 
+    /// Limits the pool to `bytes` more than it holds now, within its size.
+    pub(super) fn allow_more(&self, bytes: usize) {
+        self.usable.store(self.held.load(SeqCst).saturating_add(bytes).min(self.size), SeqCst);
+        self.give_back(0);
+    }
+
     pub(super) fn waiters(&self) -> usize {
         self.waiters.load(SeqCst)
     }
@@ -72,8 +88,9 @@ impl Pool {
     }
 
     fn take_if_free(&self, bytes: usize) -> bool {
+        let usable = self.usable.load(SeqCst);
         let add = |held: usize| {
-            held.checked_add(bytes).filter(|_| held == 0 || held.saturating_add(bytes.min(self.largest)) <= self.size)
+            held.checked_add(bytes).filter(|_| held == 0 || held.saturating_add(bytes.min(self.largest)) <= usable)
         };
         self.held.fetch_update(SeqCst, SeqCst, add).is_ok()
     }

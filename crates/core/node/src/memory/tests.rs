@@ -157,3 +157,21 @@ async fn tasks_on_several_threads_are_all_woken_and_stay_within_the_budget() {
     tasks.join_all().await;
     assert_eq!(memory.uses()[&GREEDY].bytes, 0);
 }
+
+#[test]
+fn without_free_memory_each_protocol_keeps_its_floors_and_waiters_go_on_later() {
+    let memory = memory();
+    let _lasting = memory.share(GREEDY).try_reserve(MIB).unwrap();
+    memory.measured(0, true);
+    let _greedy = fill(&memory, GREEDY, MIB / 2);
+    assert_eq!(memory.uses()[&GREEDY].bytes, 2 * MIB, "only the reserve was left");
+    assert!(memory.share(QUIET).try_reserve(MIB).is_ok());
+    assert!(memory.has_room_to_keep(0, MIB) && !memory.has_room_to_keep(MIB, MIB + 1));
+    assert!(memory.has_room_for_connection(31) && !memory.has_room_for_connection(32));
+
+    let share = memory.share(GREEDY);
+    let mut waiting = pin!(share.reserve(MIB));
+    assert!(poll(waiting.as_mut()).is_none());
+    memory.measured(MIB as u64, false);
+    assert!(poll(waiting).is_some() && memory.has_room_for_connection(32));
+}

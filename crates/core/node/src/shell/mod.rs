@@ -64,9 +64,9 @@ use self::snapshots::store::Store;
 pub use self::snapshots::transfer_retry::{PartialSnapshot, TransferAttempts};
 use self::system::large_pages::LargePages;
 pub use self::system::large_pages::{forbid_large_pages, use_small_pages};
+pub use self::system::memory_gauge::{held_bytes, resident_bytes};
 pub use self::system::threads::lower_priority;
-pub use self::system::usage::resident_bytes;
-use self::system::{threads, usage};
+use self::system::{memory_gauge, threads, usage};
 use crate::handle::Shared;
 use crate::inbox::Inbox;
 use crate::{BoundPort, Handle, Options, Protocol, View};
@@ -200,7 +200,8 @@ pub async fn start_with(
     let view = View { state, index, term, members };
     let (diary_store, diary_sender, diary_commands) = diary::open(&options.data);
     let inbox = Inbox::new(limits).map_err(StartError::EventLoop)?;
-    let shared = Shared::new(inbox, view, member.status(), limits, options.timing.heartbeat, diary_store.clone());
+    let heartbeat = options.timing.heartbeat;
+    let shared = Shared::new(inbox, view, member.status(), limits, heartbeat, diary_store.clone(), &options.data);
     let (identities, problem) = recovery::peers_folder(&options, member.join_request().is_some())?;
     for what in findings.into_iter().chain(problem) {
         shared.inbox.post(Event::DamageFound { what });
@@ -252,6 +253,7 @@ pub async fn start_with(
         scrubber.run();
     };
     usage::start(&options.data, &shared).map_err(StartError::Thread)?;
+    memory_gauge::start(&shared).map_err(StartError::Thread)?;
     let mut threads = vec![spawn("scrub", scrub_thread)?, spawn("diary", diary_thread)?, reader_thread];
     let event_loop = StopOnDrop(shared.clone());
     for core in std::iter::repeat_n(EventLoop::new(core, recovered.writer), event_loop::THREADS) {

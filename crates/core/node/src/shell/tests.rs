@@ -46,7 +46,15 @@ pub(super) fn shared(data: &Path) -> Arc<Shared> {
     let Published { state, index, term, members } = member.published();
     let view = View { state, index, term, members };
     let (diary_store, ..) = diary::open(data);
-    Shared::new(Inbox::new(limits).unwrap(), view, member.status(), limits, options.timing.heartbeat, diary_store)
+    Shared::new(
+        Inbox::new(limits).unwrap(),
+        view,
+        member.status(),
+        limits,
+        options.timing.heartbeat,
+        diary_store,
+        &options.data,
+    )
 }
 
 #[test]

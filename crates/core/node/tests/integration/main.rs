@@ -6,4 +6,5 @@ mod cutoff;
 mod departure;
 mod encryption;
 mod hand_over;
+mod memory;
 mod names;

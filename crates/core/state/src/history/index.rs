@@ -24,8 +24,8 @@ pub(crate) struct OldVersions {
     hidden: Tree<Option<Row>>,
     /// The revision up to which versions were hidden.
     hidden_until: u64,
-    /// The compaction point at which an import last wrote or removed rows. The table's content at that revision and
-    /// before is unknown.
+    /// The compaction point at which rows were last imported, or removed without an entry here. The table's content at
+    /// that revision and before is unknown.
     pub(crate) replaced_at: u64,
 }
 

@@ -13,7 +13,7 @@
 
 use std::ops::Bound;
 
-use crate::feed::{Change, ChangeKind, LONG_KEY_BYTES, Pending};
+use crate::feed::{CHANGE_OVERHEAD_BYTES, Change, ChangeKind, LONG_KEY_BYTES, Pending, deletion_bytes};
 use crate::hash::KeyHash;
 use crate::history::{EARLY_CHANGES, Restored};
 use crate::import::RowNumbers;
@@ -76,6 +76,7 @@ impl State {
             before_lease = before.lease();
         }
         self.hash.add_row(key_hash, &replaced.after);
+        self.allocated_bytes += CHANGE_OVERHEAD_BYTES + weight(key, &replaced.after);
         self.leases.reattach(before_lease, lease, table, key);
         if !self.catalog.is_versioned(table) {
             return;
@@ -111,9 +112,11 @@ impl State {
     fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key) {
         let revision = self.revision_of(table);
         let position = self.position(table);
-        let Some(before) = self.tables.change(position, |rows| rows.delete(&key, revision)) else {
+        let is_readable = revision > self.compacted_of(table);
+        let Some(before) = self.tables.change(position, |rows| rows.delete(&key, revision, is_readable)) else {
             return;
         };
+        self.allocated_bytes += deletion_bytes(&key);
         self.count_change(table);
         self.hash.subtract_row(KeyHash::new(table, &key), &before);
         self.leases.reattach(before.lease(), LeaseId::NONE, table, &key);
@@ -156,6 +159,7 @@ impl State {
         let row = Row::build(Header { created, modified, version, lease }, &[value]);
         let position = self.position(table);
         self.hash.add_row(KeyHash::new(table, key), &row);
+        self.allocated_bytes += CHANGE_OVERHEAD_BYTES + weight(key, &row);
         self.leases.reattach(LeaseId::NONE, lease, table, key);
         self.tables.change(position, |rows| {
             rows.bytes += weight(key, &row);

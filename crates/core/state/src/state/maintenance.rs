@@ -3,7 +3,7 @@
 use super::State;
 use crate::history::{EARLY_CHANGES, is_indexed};
 use crate::row::Row;
-use crate::table::TableId;
+use crate::table::{TableId, weight};
 
 impl State {
     /// Frees the old row versions of about `budget` compacted changes. Returns the number of revisions that remain to
@@ -40,6 +40,7 @@ impl State {
     /// Swaps a live row for one with the same header and length, so that byte counts and the lease index stay valid.
     /// The running hash stays valid only if the value is the same too.
     pub(crate) fn replace_row(&mut self, table: TableId, key: &[u8], row: Row) {
+        self.allocated_bytes += weight(key, &row);
         let position = self.position(table);
         let replaced = self.tables.change(position, |table| table.rows.insert(key, row));
         assert!(replaced.is_some(), "only a live row is replaced");

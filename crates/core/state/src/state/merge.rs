@@ -48,6 +48,7 @@ impl State {
             self.tables.change(position, |own| *own = copy.tables[position].clone());
             self.leases.take_index(&copy.leases, table);
         }
+        self.allocated_bytes += copy.allocated_bytes - base.allocated_bytes;
         self.revision = copy.revision;
     }
 }

@@ -10,11 +10,13 @@
 //! - `merge` takes over the tables of a branch.
 //! - `restore` fills a state from a snapshot.
 //! - `maintenance` has the local changes that no delta carries.
+//! - `memory` tells what old clones cost, and when they are gone.
 //!
 //! The [crate's head](crate) defines feed, delta, compaction point and decision table.
 
 mod edit;
 mod maintenance;
+mod memory;
 mod merge;
 mod restore;
 
@@ -23,6 +25,7 @@ use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
 
+pub use self::memory::Lineage;
 pub(crate) use self::restore::TableLoader;
 use crate::feed::Feed;
 use crate::hash::{KeyHash, RunningHash};
@@ -43,7 +46,6 @@ const CHANGES_PER_OLD_ROW: usize = 8;
 /// All tables at one revision. A clone copies a few pointers, and never sees later writes.
 #[derive(Clone)]
 pub struct State {
-    catalog: Arc<Catalog>,
     tables: Tables,
     leases: Leases,
     /// One for each protocol, in the order of their tables.
@@ -53,6 +55,12 @@ pub struct State {
     compacted: u64,
     time_milliseconds: u64,
     hash: RunningHash,
+    /// See [`State::allocated_bytes`].
+    allocated_bytes: u64,
+    /// See [`State::dropped`].
+    is_dropped: bool,
+    /// It is the last field, so that it is freed after the rows: see [`Lineage`].
+    catalog: Arc<Catalog>,
 }
 
 impl State {
@@ -74,6 +82,8 @@ impl State {
             compacted: 0,
             time_milliseconds: 0,
             hash: RunningHash::default(),
+            allocated_bytes: 0,
+            is_dropped: false,
         }
     }
 

@@ -10,6 +10,7 @@ mod format;
 mod history;
 mod import;
 mod incremental;
+mod memory;
 mod model;
 mod points;
 mod rows;

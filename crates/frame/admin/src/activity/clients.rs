@@ -173,7 +173,7 @@ impl TalkersReport {
         TalkersReport {
             member: admin.member.clone(),
             memory_limit_bytes: member.limits().client_memory_bytes as u64,
-            quota_hard_bytes: member.limits().quota_hard_bytes,
+            quota_hard_bytes: member.quota().hard_bytes,
             ..TalkersReport::rank(&member.recent_activity(), shares, query)
         }
     }

@@ -86,7 +86,7 @@ impl S3Store {
         while part.content_length() > 0 {
             let timeout = self.upload_timeout(part.content_length());
             let mut sending = Sending(runtime()?.spawn(upload.put_part(part)));
-            part = parts.next_part();
+            part = parts.next_part()?;
             self.shared.wait(timeout, async { (&mut sending.0).await? })?;
         }
         Ok(())
@@ -104,7 +104,7 @@ impl Drop for Sending {
 
 /// Cuts pieces of any length into parts, without a copy.
 struct Parts<'a> {
-    pieces: std::iter::Fuse<&'a mut dyn Iterator<Item = Bytes>>,
+    pieces: std::iter::Fuse<&'a mut dyn Iterator<Item = io::Result<Bytes>>>,
     rest: Bytes,
     count: usize,
     bytes: u64,
@@ -112,13 +112,14 @@ struct Parts<'a> {
 
 impl Parts<'_> {
     /// Only the last part is short. Behind it, parts are empty.
-    fn next_part(&mut self) -> PutPayload {
+    fn next_part(&mut self) -> io::Result<PutPayload> {
         let mut chunks = Vec::new();
         let mut room = part_bytes(self.count);
         while room > 0 {
             if self.rest.is_empty() {
-                let Some(piece) = self.pieces.find(|piece| !piece.is_empty()) else { break };
-                self.rest = piece;
+                let Some(piece) = self.pieces.next() else { break };
+                self.rest = piece?;
+                continue;
             }
             let chunk = self.rest.split_to(room.min(self.rest.len()));
             room -= chunk.len();
@@ -126,7 +127,7 @@ impl Parts<'_> {
             chunks.push(chunk);
         }
         self.count += 1;
-        chunks.into_iter().collect()
+        Ok(chunks.into_iter().collect())
     }
 }
 
@@ -168,11 +169,11 @@ impl ObjectStore for S3Store {
         self.listed_bytes
     }
 
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
         let client = self.shared.client()?;
         let path = self.path(name)?;
         let mut parts = Parts { pieces: Iterator::fuse(pieces), rest: Bytes::new(), count: 0, bytes: 0 };
-        let first = parts.next_part();
+        let first = parts.next_part()?;
         if first.content_length() < PART_BYTES {
             self.shared.wait(self.upload_timeout(first.content_length()), client.put(&path, first))?;
         } else {

@@ -50,7 +50,7 @@ fn objects_of_any_length_come_back_with_any_of_their_keys() {
         let (folder, mut writer, mut reader) = stores(&public, &secret);
         for length in [0, 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 1] {
             let plain = Random::new(1).bytes(length);
-            let written = writer.put("name", &mut plain.chunks(40_000).map(Bytes::copy_from_slice)).unwrap();
+            let written = writer.put("name", &mut plain.chunks(40_000).map(Bytes::copy_from_slice).map(Ok)).unwrap();
             assert_eq!(written, folder.path().join("name").metadata().unwrap().len());
             assert!(get(&mut *reader, "name").unwrap() == plain, "{length} bytes");
         }

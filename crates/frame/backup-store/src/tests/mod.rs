@@ -11,7 +11,7 @@ use backup::ObjectStore;
 use bytes::Bytes;
 
 fn put(store: &mut dyn ObjectStore, name: &str, bytes: &[u8]) -> io::Result<u64> {
-    store.put(name, &mut std::iter::once(Bytes::copy_from_slice(bytes)))
+    store.put(name, &mut std::iter::once(Ok(Bytes::copy_from_slice(bytes))))
 }
 
 fn get(store: &mut dyn ObjectStore, name: &str) -> io::Result<Vec<u8>> {

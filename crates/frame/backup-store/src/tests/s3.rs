@@ -85,7 +85,7 @@ fn a_large_object_goes_in_equal_parts() {
     let block = Random::new(1).bytes(1_000_003);
     for (length, parts) in [(PART_BYTES, &[PART_BYTES][..]), (2 * PART_BYTES + 1, &[PART_BYTES, PART_BYTES, 1])] {
         let whole = Bytes::from(block.repeat(17)).slice(..length);
-        let mut pieces = whole.chunks(3_000_001).flat_map(|piece| [Bytes::new(), whole.slice_ref(piece)]);
+        let mut pieces = whole.chunks(3_000_001).flat_map(|piece| [Bytes::new(), whole.slice_ref(piece)]).map(Ok);
         assert_eq!(store.put("large", &mut pieces).unwrap(), length as u64);
         let sent = server.requests().into_iter().filter(|request| request.line.starts_with("PUT"));
         let bodies: Vec<Vec<u8>> = sent.map(|request| request.body).collect();
@@ -101,7 +101,7 @@ fn a_failed_upload_takes_no_further_part_and_is_aborted() {
         true => Answer::Whole(403, "<Error><Code>QuotaExceeded</Code></Error>".into()),
         false => multipart(request),
     });
-    let mut pieces = std::iter::repeat_n(Bytes::from(vec![0; PART_BYTES]), 5);
+    let mut pieces = std::iter::repeat_n(Bytes::from(vec![0; PART_BYTES]), 5).map(Ok);
     let error = server.client("environment", &[]).store("").put("large", &mut pieces).unwrap_err();
     assert_says(&error, "QuotaExceeded");
     assert_eq!(pieces.len(), 3, "one part is sent, and one is filled");
@@ -231,7 +231,7 @@ fn each_object_and_part_has_a_signed_checksum() {
         multipart(request)
     });
     let mut store = server.client("environment", &[]).store("");
-    store.put("name", &mut [Bytes::from("a"), Bytes::from("bc")].into_iter()).unwrap();
+    store.put("name", &mut [Bytes::from("a"), Bytes::from("bc")].into_iter().map(Ok)).unwrap();
     let headers = server.requests().remove(0).headers;
     assert!(headers.contains("content-md5: kAFQmDzST7DWlj99KOF/cg=="), "{headers}");
     assert!(headers.contains("x-amz-content-sha256: ba7816bf8f01cfea"), "{headers}");

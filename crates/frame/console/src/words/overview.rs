@@ -42,8 +42,8 @@ super::words! {
     memory_limit(members): "There is too little memory on {members}.", "{members} 的内存不足。";
     disk_full(members): "The disk is full on {members}.", "{members} 的磁盘已满。";
     disk_nearly_full(members): "The disk is nearly full on {members}.", "{members} 的磁盘即将写满。";
-    MEMORY_LIMIT_ADVICE: "Add memory, or set limits.memory_bytes to the container's limit. If a member holds more than that key, delete data or raise it.",
-        "请增加内存，或将 limits.memory_bytes 设为容器的内存上限。如果成员的用量已超过该值，请删除数据或调高该值。";
+    MEMORY_LIMIT_ADVICE: "Delete data, close connections and watches, or add memory. limits.memory_bytes must not exceed the container's limit.",
+        "请删除数据、关闭连接和监听，或增加内存。limits.memory_bytes 不得超过容器的内存上限。";
     DISK_FULL_ADVICE: "Free space on the file system of the data folder.", "请释放数据目录所在文件系统的空间。";
     diverged(members): "A diverged state is being repaired on {members}.", "{members} 的数据不一致，正在修复。";
     DIVERGED_ADVICE: "Test the memory of that machine.", "请检测该机器的内存。";

@@ -197,6 +197,9 @@ pub fn readable_state(member: &Handle) -> BrowseResult<Arc<View>> {
         let message = "no leader has confirmed this member's data since its start: retry, or open another member";
         return Err(BrowseError::new(BrowseErrorKind::NoLeader, message));
     }
+    if member.view().is_dropped() {
+        return Err(Failure::NotApplied(Reason::Behind).into());
+    }
     if member.status().diverged {
         return Err(Failure::NotApplied(Reason::Diverged).into());
     }

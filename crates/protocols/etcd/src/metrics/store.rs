@@ -15,7 +15,7 @@ const RANGE: Buckets = Buckets::Doubled(0.0001, 20);
 /// The keys, and who watches them.
 pub(super) fn tables(page: &mut MetricsPage, shared: &Shared) {
     let tables = shared.handle.view();
-    let Space { bytes, quota_bytes } = Space::of(&tables, shared.handle.limits());
+    let Space { bytes, quota_bytes } = Space::of(&tables, shared.handle.limits(), &shared.handle.quota());
     page.gauge("etcd_server_quota_backend_bytes", "The quota that refuses writes of etcd clients first", quota_bytes);
     page.gauge("etcd_mvcc_db_total_size_in_bytes", "Bytes that count for etcd_server_quota_backend_bytes", bytes);
     page.gauge(

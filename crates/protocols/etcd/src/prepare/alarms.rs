@@ -35,12 +35,11 @@ pub(crate) struct Space {
 
 impl Space {
     /// The quota that refuses etcd's writes first. `quota.hard_bytes` refuses none while etcd's reserve has room.
-    pub(crate) fn of(state: &State, limits: &node::Limits) -> Space {
+    pub(crate) fn of(state: &State, limits: &node::Limits, quota: &node::Quota) -> Space {
         let room = |space: &Space| space.quota_bytes.saturating_sub(space.bytes);
         let bytes = node::bytes_used(state, PROTOCOL, TABLES);
-        let reserve =
-            Space { bytes: bytes + limits.row_overhead(state, TABLES), quota_bytes: limits.quota_reserve_bytes() };
-        let hard = Space { bytes: limits.counted_bytes(state), quota_bytes: limits.quota_hard_bytes };
+        let reserve = Space { bytes: bytes + quota.row_overhead(state, TABLES), quota_bytes: quota.reserve_bytes };
+        let hard = Space { bytes: quota.counted_bytes(state), quota_bytes: quota.hard_bytes };
         let shared = if room(&reserve) > room(&hard) { reserve } else { hard };
         let own = limits.quota_bytes_of(PROTOCOL).map(|quota_bytes| Space { bytes, quota_bytes });
         own.filter(|own| room(own) <= room(&shared)).unwrap_or(shared)
@@ -48,12 +47,12 @@ impl Space {
 }
 
 /// Whether etcd's data have nearly the size that they may have. Below its reserve, etcd has room whatever other protocols hold.
-pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
+pub(crate) fn is_short_of_space(state: &State, limits: &node::Limits, quota: &node::Quota) -> bool {
     let own = node::bytes_used(state, PROTOCOL, TABLES);
     let is_near = |bytes: u64, limit: u64| bytes > limit - limit / QUOTA_LEFT;
     limits.quota_bytes_of(PROTOCOL).is_some_and(|limit| is_near(own, limit))
-        || (is_near(limits.counted_bytes(state), limits.quota_hard_bytes)
-            && is_near(own + limits.row_overhead(state, TABLES), limits.quota_reserve_bytes()))
+        || (is_near(quota.counted_bytes(state), quota.hard_bytes)
+            && is_near(own + quota.row_overhead(state, TABLES), quota.reserve_bytes))
 }
 
 /// Whether a client has activated an alarm of this kind.
@@ -197,6 +196,10 @@ mod tests {
         assert!(ensemble.decide(&put()).is_ok());
     }
 
+    fn is_short_of_space(state: &State, limits: &node::Limits) -> bool {
+        super::is_short_of_space(state, limits, &node::Quota::of(limits))
+    }
+
     #[test]
     fn the_alarm_of_the_quota_stands_while_little_is_left() {
         let mut ensemble = Ensemble::new();
@@ -223,7 +226,7 @@ mod tests {
         put(&mut state, other.id, 16_000);
         put(&mut state, crate::tables::KEYS, 500);
         assert!(!is_short_of_space(&state, &shared), "half of the reserve is left");
-        assert_eq!(Space::of(&state, &shared).quota_bytes, 1000);
+        assert_eq!(Space::of(&state, &shared, &node::Quota::of(&shared)).quota_bytes, 1000);
         assert!(is_short_of_space(&state, &node::Limits { protocol_quotas: &OWN, ..node::Limits::default() }));
         put(&mut state, crate::tables::KEYS, 980);
         assert!(is_short_of_space(&state, &shared));
@@ -233,10 +236,10 @@ mod tests {
     fn the_size_counts_rows_as_the_quota_does() {
         let mut ensemble = Ensemble::new();
         ensemble.decide(&put()).unwrap();
-        let limits = node::Limits { quota_row_bytes: 96, ..node::Limits::default() };
-        let space = Space::of(ensemble.state(), &limits);
+        let limits = node::Limits { memory_quota_bytes: Some(1 << 20), ..node::Limits::default() };
+        let space = Space::of(ensemble.state(), &limits, &node::Quota::of(&limits));
         assert!(space.bytes >= ensemble.state().bytes() + 96);
-        assert_eq!(space.quota_bytes, limits.quota_hard_bytes);
+        assert_eq!(space.quota_bytes, 1 << 20);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::{Eviction, Meter, Reading};
+use node::{Eviction, Meter};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{self, OwnedPermit};
@@ -25,8 +25,6 @@ pub(super) struct ChunkSender<T> {
     place_count: u64,
     time_limit: Duration,
     eviction: Eviction,
-    /// Resolves while memory is short, also for the reader that `eviction` spares.
-    shortage: Eviction,
     runtime: Handle,
     /// The meter of the connection, if a call made this value.
     meter: Option<Arc<Meter>>,
@@ -37,10 +35,9 @@ pub(super) type ChunkReceiver<T> = mpsc::Receiver<Result<T, Status>>;
 
 impl Shared {
     /// Both ends of an answer, of which so many pieces may wait for the connection.
-    pub(super) fn pieces<T>(&self, ahead: usize, reading: Reading) -> (ChunkSender<T>, ChunkReceiver<T>) {
-        let (eviction, shortage) = evictions(&self.handle, reading);
+    pub(super) fn pieces<T>(&self, ahead: usize, eviction: Eviction) -> (ChunkSender<T>, ChunkReceiver<T>) {
         let options = &self.options;
-        pieces(ahead, &self.large_ranges, options.max_large_ranges, options.unread_timeout, eviction, shortage)
+        pieces(ahead, &self.large_ranges, options.max_large_ranges, options.unread_timeout, eviction)
     }
 }
 
@@ -51,7 +48,6 @@ pub(super) fn pieces<T>(
     place_count: usize,
     time_limit: Duration,
     eviction: Eviction,
-    shortage: Eviction,
 ) -> (ChunkSender<T>, ChunkReceiver<T>) {
     let (sender, taken) = mpsc::channel(ahead + 1);
     let last_word = sender.clone().try_reserve_owned().ok();
@@ -59,7 +55,7 @@ pub(super) fn pieces<T>(
     let place_count = place_count as u64;
     let runtime = Handle::current();
     let meter = call::client().ok().map(|client| Arc::clone(&client.meter));
-    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, shortage, runtime, meter }, taken)
+    (ChunkSender { sender, last_word, places, place_count, time_limit, eviction, runtime, meter }, taken)
 }
 
 impl<T> ChunkSender<T> {
@@ -79,7 +75,6 @@ impl<T> ChunkSender<T> {
                     Err((limit, limited(Refusal::TooManyRequests, limit, self.place_count)))
                 }
                 () = &mut self.eviction => Err(("limits.memory_bytes", evicted())),
-                () = after(self.time_limit, &mut self.shortage) => Err(("limits.memory_bytes", evicted())),
             }
         });
         sent.unwrap_or_else(|(limit, reason)| {
@@ -112,21 +107,10 @@ async fn outstayed(time_limit: Duration, places: &Semaphore) {
     }
 }
 
-/// The eviction of a slow reader, and a second one that resolves whenever memory is short: it ranks behind the first, so it is never spared.
-pub(crate) fn evictions(member: &node::Handle, reading: Reading) -> (Eviction, Eviction) {
-    (member.slow_reader(reading), member.slow_reader(Reading::Response))
-}
-
-/// A stalled client must not keep the only place for an old state: each later backup would fail.
-pub(crate) async fn after(time_limit: Duration, shortage: impl Future<Output = ()>) {
-    tokio::time::sleep(time_limit).await;
-    shortage.await;
-}
-
 /// Logs the end of a call whose old state has no room, and returns its status.
 pub(super) fn evicted() -> Status {
     call::note_limit("limits.memory_bytes");
-    tracing::info!("large response cancelled: limits.memory_bytes has no room for its old state");
+    tracing::info!("large response cancelled: memory is short, and has no room for its old state");
     Refusal::TooManyRequests.into()
 }
 
@@ -136,18 +120,9 @@ mod tests {
 
     #[test]
     fn an_evicted_response_ends_with_a_refusal_once_its_client_holds_it_up() {
-        ends_with_a_refusal(Box::pin(async {}), Box::pin(std::future::pending()));
-    }
-
-    #[test]
-    fn short_memory_ends_a_spared_response_whose_client_reads_nothing() {
-        ends_with_a_refusal(Box::pin(std::future::pending()), Box::pin(async {}));
-    }
-
-    fn ends_with_a_refusal(eviction: Eviction, shortage: Eviction) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let _within = runtime.enter();
-        let (mut sender, mut taken) = pieces(1, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, eviction, shortage);
+        let (mut sender, mut taken) = pieces(1, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(async {}));
         assert_eq!([1, 2, 3].map(|piece| sender.send(piece)), [true, false, false]);
         assert_eq!(taken.try_recv().unwrap().unwrap(), 1);
         assert_eq!(taken.try_recv().unwrap().unwrap_err().message(), Refusal::TooManyRequests.text());

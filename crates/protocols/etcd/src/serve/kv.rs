@@ -61,7 +61,7 @@ impl Kv for Shared {
         call::reserve_answer((PIECES_AHEAD + 2) * PIECE_BYTES).await?;
         let view = self.view_of_keys(request.serializable, request.revision).await?;
         audit::read(&caller, "Range", &request.key, authorize::range(&view, &caller, &request))?;
-        let (pieces, taken) = self.pieces(PIECES_AHEAD, node::Reading::Response);
+        let (pieces, taken) = self.pieces(PIECES_AHEAD, self.handle.slow_reader());
         let shared = self.clone();
         self.spawn_background(move || shared.send_pieces(&view, request, pieces)).await?;
         Ok(Response::new(ReceiverStream::new(taken)))

@@ -116,7 +116,7 @@ async fn answer<M: Default>(
 ) -> Result<Response<M>, Status> {
     let format = if call::is_json() { Format::Json } else { Format::Grpc };
     let (tell_length, length) = oneshot::channel::<Result<usize, Status>>();
-    let (sender, pieces) = shared.pieces(PIECES_AHEAD, node::Reading::Response);
+    let (sender, pieces) = shared.pieces(PIECES_AHEAD, shared.handle.slow_reader());
     shared.spawn_background(move || work(format, tell_length, sender)).await?;
     let left = length.await.map_err(|_| Refusal::Stopped)?.inspect_err(|status| {
         if status.code() == Code::ResourceExhausted {
@@ -237,8 +237,7 @@ mod tests {
     /// Pieces of an answer whose place nobody else needs.
     fn unhurried(runtime: &tokio::runtime::Runtime) -> (ChunkSender<Bytes>, ChunkReceiver<Bytes>) {
         let _within = runtime.enter();
-        let never = || -> node::Eviction { Box::pin(std::future::pending()) };
-        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, never(), never())
+        pieces(PIECES_AHEAD, &Arc::new(Semaphore::new(1)), 1, Duration::ZERO, Box::pin(std::future::pending()))
     }
 
     fn pieces_of(state: &State, request: &RangeRequest) -> (usize, Vec<Bytes>) {

@@ -52,7 +52,7 @@ impl Maintenance for Shared {
     async fn status(&self, request: Request<StatusRequest>) -> Result<Response<StatusResponse>, Status> {
         self.require_user(&request)?;
         let standing = self.handle.status();
-        let space = alarms::Space::of(&self.handle.view(), self.handle.limits());
+        let space = alarms::Space::of(&self.handle.view(), self.handle.limits(), &self.handle.quota());
         let bytes = signed(space.bytes);
         let no_leader = standing.leader.is_none().then(|| Refusal::NoLeader.text().to_owned());
         let alarms = self.alarms(AlarmType::None).into_iter().map(|alarm| {
@@ -112,8 +112,10 @@ impl Maintenance for Shared {
         let view = self.handle.confirmed_view().await.map_err(|why| unconfirmed(Code::FailedPrecondition, &why))?;
         let audit = self.administer(&request)?.revision(view.revision());
         let header = self.header_at(signed(view.revision()), view.term);
-        let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD, node::Reading::Backup);
-        let begun = self.spawn_background(move || snapshot::send(&view, header, pieces)).await;
+        // A backup is never evicted: it releases its state by itself.
+        let (pieces, responses) = self.pieces(SNAPSHOT_BLOCKS_AHEAD, Box::pin(std::future::pending()));
+        let member = self.handle.clone();
+        let begun = self.spawn_background(move || snapshot::send(&member, view, header, pieces)).await;
         audit.end(Outcome::of(begun.is_ok()));
         begun?;
         Ok(Response::new(ReceiverStream::new(responses)))
@@ -164,7 +166,7 @@ impl Shared {
         let mut stand: Vec<AlarmMember> = full.filter(|alarm| !alarms.contains(alarm)).collect();
         stand.append(&mut alarms);
         let of_quota = stand.iter().all(|alarm| alarm.alarm() != AlarmType::Nospace)
-            && alarms::is_short_of_space(&view, self.handle.limits());
+            && alarms::is_short_of_space(&view, self.handle.limits(), &self.handle.quota());
         if of_quota {
             stand.insert(0, nospace(standing.leader.unwrap_or(standing.id)));
         }

@@ -297,7 +297,7 @@ impl Shared {
             biased;
             place = tokio::time::timeout(time_limit, self.large_ranges.clone().acquire_owned()) => place,
             // `work` holds a state while it waits.
-            () = self.handle.slow_reader(node::Reading::Response) => return Err(super::chunks::evicted()),
+            () = self.handle.slow_reader() => return Err(super::chunks::evicted()),
         };
         let place = place.inspect_err(|_| call::note_limit("etcd.max_large_ranges"));
         let place = place.map_err(|_| limited(Refusal::TooManyRequests, "etcd.max_large_ranges", limit))?;

@@ -5,12 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::Reading;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::serve::call::Client;
-use crate::serve::chunks::{after, evictions};
 
 /// Events up to this size cost about as much as their stream.
 const EXEMPT_BYTES: usize = 16 * 1024;
@@ -30,9 +28,9 @@ impl UnreadEvents {
         UnreadEvents { client, task: None }
     }
 
-    /// Starts the deadline, unless it runs or `limits.memory_bytes` is not set. `bytes` gives the size of the events.
+    /// Starts the deadline, unless it runs or the member has ample memory. `bytes` gives the size of the events.
     pub(super) fn start(&mut self, bytes: impl FnOnce() -> usize) {
-        if self.task.is_none() && self.client.handle.limits().memory_bytes.is_some() && bytes() > EXEMPT_BYTES {
+        if self.task.is_none() && self.client.handle.limits().is_memory_tight() && bytes() > EXEMPT_BYTES {
             self.task.insert(JoinSet::new()).spawn(close_when_evicted(Arc::clone(&self.client)));
         }
     }
@@ -44,12 +42,9 @@ impl UnreadEvents {
 }
 
 async fn close_when_evicted(client: Arc<Client>) {
+    let eviction = client.handle.slow_reader();
     sleep(GRACE).await;
-    let (eviction, shortage) = evictions(&client.handle, Reading::Response);
-    tokio::select! {
-        () = eviction => {}
-        () = after(client.options.unread_timeout, shortage) => {}
-    }
-    tracing::info!(client = %client.address, "connection closed: limits.memory_bytes has no room for its unread events");
+    eviction.await;
+    tracing::info!(client = %client.address, "connection closed: memory is short, and has no room for its unread events");
     client.account.close();
 }

@@ -65,11 +65,12 @@ pub(super) fn bytes(state: &State) -> u64 {
 
 /// Half of the quota that all other data leaves. The history gives way to that data, so a removal frees space when it is scarce.
 pub(crate) fn room(state: &State, limits: &Limits) -> u64 {
+    let quota = node::Quota::of(limits);
     let history = bytes(state);
     let own = node::bytes_used(state, PROTOCOL, &SPECS) - history;
-    let all = limits.counted_bytes(state).saturating_sub(history);
-    let in_reserve = limits.quota_reserve_bytes().saturating_sub(own + limits.row_overhead(state, &SPECS));
-    let in_shared = limits.quota_hard_bytes.saturating_sub(all).max(in_reserve);
+    let all = quota.counted_bytes(state).saturating_sub(history);
+    let in_reserve = quota.reserve_bytes.saturating_sub(own + quota.row_overhead(state, &SPECS));
+    let in_shared = quota.hard_bytes.saturating_sub(all).max(in_reserve);
     limits.quota_bytes_of(PROTOCOL).map_or(in_shared, |quota| in_shared.min(quota.saturating_sub(own))) / 2
 }
 

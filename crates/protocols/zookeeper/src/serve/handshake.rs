@@ -22,8 +22,8 @@ use crate::wire::{ConnectRequest, ConnectResponse, Frames, Reader, write_connect
 /// The most that is read for a first request. Clients send about 50 bytes.
 const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
-/// The part of `limits.memory_bytes` that allows one session. Sessions pass the quota and outlast their connections.
-pub(crate) const MEMORY_BYTES_PER_SESSION: u64 = 32 * 1024;
+/// The part of the member's memory that allows one session. Sessions pass the quota and outlast their connections.
+pub(crate) const MEMORY_BYTES_PER_SESSION: u64 = 8 * 1024;
 
 /// What a connection turns out to be.
 pub(super) enum FirstRequest {
@@ -151,7 +151,7 @@ fn has_room_for_session(shared: &Shared, meter: &Meter) -> bool {
     let view = shared.handle.view();
     let sessions = (view.len(tables::SESSIONS) - tables::logins::rows(&view.state)) as u64 / 2;
     if sessions >= most && shared.refused_sessions.allows(Instant::now()) {
-        warn!("session refused: limits.memory_bytes allows {most} sessions. Close unused ones, or raise it");
+        warn!("session refused: the member's memory allows {most} sessions. Close unused ones, or add memory");
     }
     if sessions >= most {
         meter.note_limit("limits.memory_bytes");

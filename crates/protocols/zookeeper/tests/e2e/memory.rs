@@ -248,7 +248,6 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
     for half in 0..2 {
         writer.call(MULTI, &create_all((0..2500).map(|number| format!("/p/{half}{number:0200}")))).await;
     }
-    let _spared = member.running.handle().slow_reader(node::Reading::Backup);
     for _ in 0..LISTS {
         slow.ask(GET_CHILDREN, &with_watch("/p", false)).await;
     }
@@ -262,7 +261,7 @@ async fn short_memory_closes_a_connection_whose_unread_list_keeps_an_old_state()
 #[tokio::test]
 async fn the_memory_limits_new_sessions_and_no_resumed_one() {
     let options = ZooKeeperOptions { tick: Duration::from_secs(100), ..patient_options() };
-    let member = Member::limited(options, Limits { memory_bytes: Some(64 * 1024), ..patient_limits() }).await;
+    let member = Member::limited(options, Limits { memory_bytes: Some(16 * 1024), ..patient_limits() }).await;
     let first = member.client().await;
     drop(member.client().await);
     let mut third = member.raw().await;

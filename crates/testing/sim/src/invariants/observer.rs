@@ -302,7 +302,9 @@ impl Observer {
                 durability::entries_are_durable_before_they_are_acknowledged(view, leader, envelope)?;
             }
         }
-        if let Some(state) = &effects.publish {
+        if let Some(state) = &effects.publish
+            && !state.state.is_dropped()
+        {
             self.published(id, state, damaged)?;
         }
         Ok(entry_effects)

@@ -23,6 +23,7 @@ mod clients;
 mod faults;
 mod hosts;
 mod links;
+mod one_copy;
 mod operators;
 mod ordinary_day;
 mod recorder;

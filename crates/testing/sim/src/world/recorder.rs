@@ -91,7 +91,7 @@ impl Recorder {
             PeerMessage::Progress(_) | PeerMessage::BulkPing | PeerMessage::Ping { .. } | PeerMessage::Pong { .. } => 4,
             PeerMessage::Digest { .. } | PeerMessage::Compare { .. } | PeerMessage::Compared { .. } => 5,
             PeerMessage::WantState { .. } | PeerMessage::Repair(_) => 6,
-            PeerMessage::Space { .. } | PeerMessage::HistoryRoom { .. } => 7,
+            PeerMessage::Space { .. } | PeerMessage::HistoryRoom { .. } | PeerMessage::MemoryRoom(_) => 7,
             PeerMessage::Held { .. } => 8,
             PeerMessage::Announce { .. } | PeerMessage::Branched { .. } => 9,
             // Only front ends cause these.

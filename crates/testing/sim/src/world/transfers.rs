@@ -255,6 +255,10 @@ impl Transfers {
         let Some(partial) = partial.filter(|partial| partial.at() == at) else {
             return Err(io::Error::other("the receiver expects another snapshot"));
         };
+        if scheduler.rng().percent(if at == 0 { 50 } else { 2 }) {
+            // The receiver's memory has no room for a second state.
+            partial.file_mut().keep_only_file();
+        }
         host.disk.snapshots()?.receive(partial.file_mut(), &piece)?;
         partial.received(piece.len() as u64);
         Ok(Some(partial.at()))
@@ -289,9 +293,18 @@ impl Transfers {
         hosts.host(to).lacks_snapshot = false;
         let last = meta.last;
         recorder.trace_member(to, || format!("received the snapshot of entry {last} from {from}"));
-        observer.received(to, last, state.hash())?;
+        let event = match state {
+            Some(state) => {
+                observer.received(to, last, state.hash())?;
+                Event::SnapshotReceived { meta, state: Box::new(state) }
+            }
+            None => {
+                observer.snapshot_saved(to, last);
+                Event::SnapshotStored { meta }
+            }
+        };
         hosts.report_transfer(to, from, false, SnapshotTransferStep::Done, scheduler);
-        hosts.host(to).post(Event::SnapshotReceived { meta, state: Box::new(state) });
+        hosts.host(to).post(event);
         hosts.wake(to, scheduler);
         // The acknowledgement may be lost. The sender then sends the snapshot again.
         if self.breaking && scheduler.rng().percent(10) {

@@ -24,6 +24,10 @@ const TURNS_PER_CHECK: u64 = 128;
 
 impl World {
     pub(super) fn turn(&mut self, id: NodeId, token: u64) -> Verdict {
+        if self.crashes_before_dropping(id) {
+            return Ok(());
+        }
+
         let at = self.scheduler.now();
         let host = self.hosts.host(id);
         let Some(process) = host.process.as_mut() else { return Ok(()) };
@@ -86,6 +90,7 @@ impl World {
         }
         let fatal = effects.fatal.is_some();
         let retired = effects.retired.clone();
+        let to_load = effects.load_snapshot;
         self.carry_out(id, effects)?;
         if let Some(reason) = retired {
             return self.retire(id, &reason);
@@ -97,7 +102,7 @@ impl World {
             return Ok(());
         }
         self.hosts.next_turn(id, &mut self.scheduler);
-        Ok(())
+        to_load.map_or(Ok(()), |last| self.load_snapshot(id, last))
     }
 
     fn carry_out(&mut self, id: NodeId, effects: MemberEffects) -> Verdict {
@@ -124,7 +129,9 @@ impl World {
         for write in effects.write {
             host.disk.submit(write);
         }
+        // The servers of a member that drops its state stop, so no client sees the placeholder.
         if let Some(published) = effects.publish
+            && !published.state.is_dropped()
             && let Some(process) = &mut host.process
         {
             process.hub.retain_undispatched(&process.published.state, &published.state);
@@ -134,6 +141,7 @@ impl World {
         }
         if let Some(request) = effects.save_snapshot {
             self.hosts.save_snapshot(id, request, &mut self.scheduler);
+            self.hold_writes_for_snapshot(id);
         }
         if let Some(peers) = effects.peers {
             self.links.follow_peers(id, peers, &mut self.scheduler, &mut self.hosts, &mut self.recorder);

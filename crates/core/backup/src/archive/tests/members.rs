@@ -154,7 +154,7 @@ fn add_restored(store: &mut Memory, mut state: State, times: &[u64]) {
     let revision = state.revision() + crate::REVISIONS_AHEAD;
     let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
-    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).unwrap();
+    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1)).map(Ok)).unwrap();
     for (index, time) in (2..).zip(times) {
         let mut transaction = state.begin(*time);
         transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);

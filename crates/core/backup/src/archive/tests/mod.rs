@@ -72,7 +72,7 @@ impl ObjectStore for Reading {
         Ok(Box::new(&self.0.get(&format!("{}{name}", self.1)).ok_or(io::ErrorKind::NotFound)?[..]))
     }
 
-    fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
+    fn put(&mut self, _: &str, _: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
         unreachable!("a reader puts nothing")
     }
 
@@ -86,8 +86,8 @@ impl ObjectStore for Memory {
         Ok(self.0.keys().cloned().collect())
     }
 
-    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = Bytes>) -> io::Result<u64> {
-        let bytes: Vec<u8> = pieces.flatten().collect();
+    fn put(&mut self, name: &str, pieces: &mut dyn Iterator<Item = io::Result<Bytes>>) -> io::Result<u64> {
+        let bytes = pieces.collect::<io::Result<Vec<Bytes>>>()?.concat();
         let length = bytes.len() as u64;
         self.0.insert(name.to_owned(), bytes);
         Ok(length)
@@ -126,7 +126,7 @@ fn history() -> (Memory, Vec<State>) {
         let last = first + object.len() as u64 - 1;
         let bytes = encode_entries(first - 1, object);
         let name = Object::Entries { ensemble: ENSEMBLE, first, last }.name();
-        store.put(&name, &mut std::iter::once(bytes)).expect("the in-memory store never fails");
+        store.put(&name, &mut std::iter::once(Ok(bytes))).expect("the in-memory store never fails");
     }
     (store, states)
 }
@@ -137,7 +137,7 @@ fn put_snapshot(store: &mut Memory, index: u64, state: &State) {
     let name = Object::Snapshot { ensemble: ENSEMBLE, index, revision, time_milliseconds }.name();
     let membership = Membership::of_voters([NodeId(1)]);
     let meta = SnapshotMeta { last: raft::LogId::new(Term(1), Index(index)), membership };
-    store.put(&name, &mut snapshot_pieces(&meta, state)).expect("the in-memory store never fails");
+    store.put(&name, &mut snapshot_pieces(&meta, state).map(Ok)).expect("the in-memory store never fails");
 }
 
 fn restored(store: &Memory, until: Until) -> Result<Restored, RestoreError> {
@@ -212,7 +212,9 @@ fn a_restore_of_the_newest_state_picks_the_cluster_that_changed_last() {
     let revision = state.revision();
     let time_milliseconds = state.time_milliseconds();
     let name = Object::Snapshot { ensemble: RESTORED, index: 1, revision, time_milliseconds }.name();
-    store.put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1))).expect("the in-memory store never fails");
+    store
+        .put(&name, &mut crate::backup_pieces(&view(&state, 1), NodeId(1)).map(Ok))
+        .expect("the in-memory store never fails");
     let mut transaction = state.begin(100_000);
     transaction.put(TABLE, b"after", b"the restore", LeaseId::NONE);
     let body = Body::Command(Batch::seal(&[transaction.finish().expect("a row was put")]));

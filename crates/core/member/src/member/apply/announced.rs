@@ -98,7 +98,7 @@ impl Announcements {
     }
 
     /// Drops the announcement, and notifies the leader so that it stops waiting for this member.
-    fn forget_announced(&mut self, environment: &mut Environment, connections: &Connections) {
+    pub(super) fn forget_announced(&mut self, environment: &mut Environment, connections: &Connections) {
         let Some(Announced { leader, after, branch, earlier, .. }) = self.announced.take() else { return };
         environment.effects.discarded.extend(branch.or(earlier).map(Branch::abandon));
         if connections.is_connected(leader) {

@@ -169,6 +169,19 @@ impl StateMachine {
         std::mem::replace(&mut self.state, state)
     }
 
+    /// Gives up the state and all work on it, so that its memory is freed. A snapshot must replace it.
+    pub(super) fn drop_state(
+        &mut self,
+        environment: &mut Environment,
+        connections: &Connections,
+        lease_ages: &mut LeaseAges,
+    ) {
+        let before = self.replace(lease_ages, self.state.dropped());
+        environment.effects.discarded.push(before);
+        self.ahead = Ahead::default();
+        self.announcements.forget_announced(environment, connections);
+    }
+
     /// See [`Ahead::is_preparing`].
     pub(super) fn is_preparing(&self) -> bool {
         self.ahead.is_preparing()
@@ -200,6 +213,9 @@ impl StateMachine {
         now: Now,
         leader: Option<NodeId>,
     ) {
+        if self.state.is_dropped() {
+            return self.announcements.forget_announced(environment, connections);
+        }
         let base = self.ahead.is_empty().then_some((&self.state, self.applied));
         self.announcements.apply_announced(environment, connections, now, leader, base);
     }
@@ -229,9 +245,9 @@ impl StateMachine {
         self.publication.reclaim(environment, working.unwrap_or(&mut self.state)) || !self.state.is_reclaimed()
     }
 
-    /// See [`Publication::memory_short`].
-    pub(super) fn memory_short(&mut self, environment: &Environment, now: Now) {
-        self.publication.memory_short(environment, &self.state, now);
+    /// See [`Publication::memory_measured`].
+    pub(super) fn memory_measured(&mut self, environment: &Environment, held_bytes: u64, now: Now) {
+        self.publication.memory_measured(environment, &self.state, held_bytes, now);
     }
 
     /// See [`Publication::is_defragmenting`].

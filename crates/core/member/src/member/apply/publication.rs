@@ -7,6 +7,7 @@ use state::{Defragmentation, State};
 use crate::Now;
 use crate::clock::{Duration, Monotonic};
 use crate::member::common::environment::Environment;
+use crate::quota::state_memory_bytes;
 
 /// The smallest budget of a turn for reclaiming, in row changes of the history.
 const RECLAIM_PER_TURN: u64 = 1024;
@@ -14,11 +15,10 @@ const RECLAIM_PER_TURN: u64 = 1024;
 const RECLAIM_AT_MOST: u64 = 32 * 1024;
 /// Bytes of rows that are moved in one turn.
 const DEFRAGMENT_PER_TURN: usize = 128 << 10;
-/// The shortest time from one defragmentation to the next.
-const DEFRAGMENT_EVERY: Duration = Duration::from_secs(2);
-/// Defragmentation runs only if the data fit into `limits.memory_bytes` divided by this number. A reader of an older
-/// state keeps the old rows in memory beside their copies.
-const DEFRAGMENT_SHARE: u64 = 8;
+/// A surplus of memory must last this long, because the allocator returns free pages by itself.
+const SURPLUS_TIME: Duration = Duration::from_secs(5);
+/// The least surplus that is worth a defragmentation.
+const LEAST_SURPLUS_BYTES: u64 = 48 << 20;
 
 /// The progress of publishing, reclaiming and defragmenting.
 pub(super) struct Publication {
@@ -29,8 +29,10 @@ pub(super) struct Publication {
     /// The value of `State::history_steps` when history was reclaimed last.
     history_steps: u64,
     defragmentation: Option<Defragmentation>,
-    /// The start of the last defragmentation, and the compacted revision at that time.
-    defragmented: (Monotonic, u64),
+    /// The smallest *surplus* since the last defragmentation began: the memory that neither data nor history explain.
+    usual_surplus_bytes: u64,
+    /// Since when the surplus has been far above that.
+    surplus_since: Option<Monotonic>,
 }
 
 impl Publication {
@@ -41,7 +43,8 @@ impl Publication {
             reclaimed: false,
             history_steps,
             defragmentation: None,
-            defragmented: (Monotonic::START, 0),
+            usual_surplus_bytes: 0,
+            surplus_since: None,
         }
     }
 
@@ -82,13 +85,25 @@ impl Publication {
         true
     }
 
-    /// Begins a defragmentation if the data are small enough, and history was compacted since the last one.
-    pub(super) fn memory_short(&mut self, environment: &Environment, committed: &State, now: Now) {
-        let limits = &environment.options.limits;
-        let (began, compacted) = self.defragmented;
-        let fits = limits.counted_bytes(committed) <= limits.memory_bytes.unwrap_or(u64::MAX) / DEFRAGMENT_SHARE;
-        if fits && compacted < committed.compacted() && now.monotonic() >= began.saturating_add(DEFRAGMENT_EVERY) {
-            self.defragmented = (now.monotonic(), committed.compacted());
+    /// Begins a defragmentation if the process, with `held_bytes`, has lately stayed far larger than its state.
+    pub(super) fn memory_measured(&mut self, environment: &Environment, committed: &State, held_bytes: u64, now: Now) {
+        let state_bytes = state_memory_bytes(committed);
+        let surplus = held_bytes.saturating_sub(state_bytes);
+        self.usual_surplus_bytes = self.usual_surplus_bytes.min(surplus);
+
+        // A pass costs time in proportion to the data, so the gain must be in proportion too.
+        let is_short = held_bytes > environment.options.limits.short_memory_bytes();
+        let gain = if is_short { state_bytes / 8 } else { state_bytes.max(LEAST_SURPLUS_BYTES) };
+        let has_movable_rows = committed.compacted() > 0 && !committed.is_dropped();
+        if surplus <= self.usual_surplus_bytes + gain || !has_movable_rows {
+            self.surplus_since = None;
+            return;
+        }
+
+        let since = *self.surplus_since.get_or_insert(now.monotonic());
+        if now.monotonic() >= since.saturating_add(SURPLUS_TIME) {
+            self.usual_surplus_bytes = surplus;
+            self.surplus_since = None;
             self.defragmentation.get_or_insert_default();
         }
     }

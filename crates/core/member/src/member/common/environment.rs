@@ -6,7 +6,7 @@ use super::diary::writer::DiaryWriter;
 use super::event::MemberEffects;
 use crate::clock::{AwakeClock, Duration};
 use crate::message::LeaderRequest;
-use crate::{DiaryKind, MemberOptions, Now, Protocols};
+use crate::{DiaryKind, MemberOptions, Now, Protocols, Quota};
 
 /// The most bytes of log that one turn applies, so that a member that is far behind keeps exchanging heartbeats. A
 /// smaller `entry_bytes` lowers the limit. A turn can always apply one entry of any size.
@@ -16,6 +16,8 @@ const APPLIED_PER_TURN: usize = 1024 * 1024;
 pub(in crate::member) struct Environment {
     pub(in crate::member) options: MemberOptions,
     pub(in crate::member) protocols: Protocols,
+    /// The quota in force, which `storage::memory` keeps up to date.
+    pub(in crate::member) quota: Quota,
     pub(in crate::member) clock: AwakeClock,
     pub(in crate::member) diary: DiaryWriter,
     /// The effects since the last *drain*, in which the shell collects them.
@@ -39,6 +41,7 @@ impl Environment {
         clock.advance(now);
         Environment {
             protocols,
+            quota: Quota::of(&options.limits),
             clock,
             diary: DiaryWriter::new(options.id, names, log_end, now),
             effects: MemberEffects::default(),

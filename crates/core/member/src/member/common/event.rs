@@ -153,6 +153,16 @@ pub enum Event {
         /// The state it holds.
         state: Box<State>,
     },
+    /// A peer's snapshot is received, verified and durable, but memory had no room for its state beside the member's.
+    SnapshotStored {
+        /// The snapshot's last entry and membership.
+        meta: SnapshotMeta,
+    },
+    /// The snapshot from [`MemberEffects::load_snapshot`] could not be read.
+    SnapshotUnreadable {
+        /// The error message.
+        why: String,
+    },
     /// A transfer from [`MemberEffects::send_snapshot`] has ended.
     SnapshotSent {
         /// The receiver.
@@ -192,8 +202,13 @@ pub enum Event {
     DiskShort(Option<DiskShortage>),
     /// The sizes of the member's files, and the free space. Posted about twice a second.
     DiskMeasured(DiskUsage),
-    /// The process uses most of `limits.memory_bytes`. Posted about twice a second while that lasts.
-    MemoryShort,
+    /// The size of the process. Posted about twice a second, and more often while memory is short.
+    MemoryMeasured {
+        /// The resident memory, without the program's code.
+        held_bytes: u64,
+        /// A snapshot or backup keeps an old state that must not grow, so the state must not change for now.
+        holds_writes: bool,
+    },
     /// A write to the log failed, so the content of the disk is unknown.
     LogFailed {
         /// The error message.
@@ -336,6 +351,9 @@ pub struct MemberEffects {
     /// Replaced states, and received states that are not needed. Dropping the last reference is slow, so drop them off
     /// the core thread, and only after `publish`.
     pub discarded: Vec<State>,
+    /// Wait until the states in `discarded` and all their clones are freed. Then read the snapshot with this last entry,
+    /// and report with [`Event::SnapshotReceived`] or [`Event::SnapshotUnreadable`].
+    pub load_snapshot: Option<LogId>,
     /// The committed state, if it has advanced. Publish it before delivering `answers`.
     pub publish: Option<Published>,
     /// Answers to clients.

@@ -25,6 +25,8 @@ pub(in crate::member) struct Call {
     pub(in crate::member) unix_milliseconds: u64,
     /// The version of the feature level in force.
     pub(in crate::member) peer_protocol: u16,
+    /// See [`state::Transaction::set_deletion_room`].
+    pub(in crate::member) deletion_room: u64,
     /// The cost at which the call is interrupted.
     pub(in crate::member) limit: u64,
     /// A deletion of more rows than this is postponed: it is written into the delta, but not yet applied to the state.
@@ -56,6 +58,7 @@ impl Task {
             transaction.postpone_above(call.deleted_at_once);
             transaction.keep_decisions(limits.decision_records);
             transaction.set_peer_protocol(call.peer_protocol);
+            transaction.set_deletion_room(call.deletion_room);
             // Half of `change_bytes` leaves room for the item that exceeds the budget, and for the encoding of the
             // edits.
             transaction.set_budget(limits.step_rows as u64, limits.entry_bytes.min(limits.change_bytes / 2) as u64);

@@ -70,6 +70,8 @@ impl Member {
             Event::SnapshotFailed { why } => self.snapshot_failed(now, &why),
             Event::Decayed => self.handle_state_corruption(now),
             Event::SnapshotReceived { meta, state } => self.snapshot_received(now, meta, *state),
+            Event::SnapshotStored { meta } => self.snapshot_stored(now, meta),
+            Event::SnapshotUnreadable { why } => self.snapshot_unreadable(now, &why),
             Event::SnapshotSent { to, at, delivered } => {
                 self.storage.catch_up.snapshot_sent(consensus, to, at, delivered);
             }
@@ -101,7 +103,10 @@ impl Member {
             Event::DiskMeasured(usage) => {
                 self.storage.disks.disk_measured(environment, connections, machine, usage);
             }
-            Event::MemoryShort => machine.memory_short(environment, now),
+            Event::MemoryMeasured { held_bytes, holds_writes } => {
+                self.storage.memory.measured(environment, connections, machine.state(), held_bytes, holds_writes);
+                machine.memory_measured(environment, held_bytes, now);
+            }
             Event::DiskShort(shortage) => {
                 self.storage.disk_short(environment, connections, machine, now, shortage);
                 self.check_disk_space(now);
@@ -156,6 +161,7 @@ impl Member {
             PeerMessage::Compared { index, hash } => self.handle_compared(now, Claim { from, index, hash }),
             PeerMessage::Space { room } => self.peer_short(from, room),
             PeerMessage::HistoryRoom { bytes } => self.storage.disks.peer_measured(connections, from, bytes),
+            PeerMessage::MemoryRoom(room) => self.storage.memory.peer_reported(connections, from, room),
             PeerMessage::Unfit { is_unfit } => self.peer_unfit(from, is_unfit),
             // The transport hands these to the front ends.
             PeerMessage::Question { .. } | PeerMessage::Answer { .. } => {}
@@ -318,6 +324,7 @@ impl Member {
         self.environment.diary.connected(peer);
         self.consensus.step(Input::Connected(peer));
         self.storage.space.send_disk_space(&mut self.environment, peer);
+        self.storage.memory.report_to(&mut self.environment, &self.connections, peer);
         if let Some(leading) = self.leader.active_mut() {
             leading.refresh_checkpoints();
         }

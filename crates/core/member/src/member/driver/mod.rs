@@ -158,9 +158,9 @@ impl Member {
         let Member { environment, consensus, connections, machine, cluster, storage, .. } = self;
         let raft_status = consensus.raft().status();
         let leads = self.leader.is_active();
-        let diverged = self.repair.state.is_under_way();
+        let is_repairing = self.repair.state.is_under_way();
         let leader =
-            leader_in_reach(consensus, diverged).filter(|_| self.progress.stall(environment, consensus).is_none());
+            leader_in_reach(consensus, is_repairing).filter(|_| self.progress.stall(environment, consensus).is_none());
         let reaches_leader = leader.is_some_and(|leader| leads || connections.is_connected(leader));
         let serves = reaches_leader && !storage.catch_up.is_far_behind(machine, self.leader.is_active());
         let refusing = cluster.joining.refusing_peers(consensus, connections, machine, &cluster.state);
@@ -185,10 +185,9 @@ impl Member {
             applied: machine.applied().0,
             revision: machine.state().revision(),
             compacted: machine.state().compacted(),
-            hash_at: (machine.applied().0, machine.state().hash()),
-            state_bytes: environment.options.limits.counted_bytes(machine.state()),
-            quota_soft_bytes: environment.options.limits.quota_soft_bytes,
-            quota_hard_bytes: environment.options.limits.quota_hard_bytes,
+            hash_at: if machine.state().is_dropped() { (0, 0) } else { (machine.applied().0, machine.state().hash()) },
+            state_bytes: environment.quota.counted_bytes(machine.state()),
+            quota: environment.quota,
             usage: usage(environment, machine),
             members: members(environment, connections, &cluster.state, &storage.space, &raft_status),
             changes: environment.diary.changes(),
@@ -200,7 +199,7 @@ impl Member {
             log_memory_bytes: consensus.raft().held_weight() as u64,
             disk: storage.disks.usage(),
             shortage: storage.space.status(),
-            diverged,
+            diverged: self.repair.state.is_diverged(),
             loss: consensus.conflict().or(self.repair.log.loss()),
             election_allowance_milliseconds: consensus.allowance_milliseconds(environment),
             bootstrap_veto: cluster.bootstrap.veto(environment, consensus, machine, &cluster.state),
@@ -209,7 +208,7 @@ impl Member {
             } else {
                 cluster.obstacle(environment, consensus, connections, machine)
             },
-            stall: describe_stall(environment, consensus, &self.progress, diverged),
+            stall: describe_stall(environment, consensus, &self.progress, &self.repair.state),
             findings,
             can_read: serves,
             can_commit: serves && storage.space.disks_can_commit(environment, consensus, is_disk_stalled),

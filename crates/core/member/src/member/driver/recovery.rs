@@ -62,6 +62,7 @@ impl Member {
 
     /// Installs a peer's snapshot, or uses it for a repair. Outside a repair, an outdated snapshot is dropped.
     pub(super) fn snapshot_received(&mut self, now: Now, meta: SnapshotMeta, state: State) {
+        self.repair.state.end_loading();
         let conflict = self.consensus.conflicts_with_snapshot(&mut self.environment, meta.last);
         // The unused state goes into `discarded`, because freeing it on this thread could take long.
         if self.stops_at(conflict) {
@@ -74,6 +75,40 @@ impl Member {
             Some(self.adopt_snapshot(now, meta, state))
         };
         self.environment.effects.discarded.extend(unused);
+    }
+
+    /// Installs a peer's snapshot whose state does not fit beside this member's: drops the state, and has the file read.
+    ///
+    /// The state goes only once the file is durable and Raft continues from it, or once it is known to be wrong. So a
+    /// crash at any later point starts from that file. Meanwhile the member votes and stores entries, as during a repair.
+    pub(super) fn snapshot_stored(&mut self, now: Now, meta: SnapshotMeta) {
+        let last = meta.last;
+        let conflict = self.consensus.conflicts_with_snapshot(&mut self.environment, last);
+        if self.stops_at(conflict) || self.repair.state.is_loading() || self.leader.is_active() {
+            return;
+        }
+
+        if last.index > self.machine.applied() {
+            if !self.consensus.install_snapshot(&meta) {
+                return;
+            }
+            self.skip_to(now, meta);
+        } else if !self.repair.state.replaces_state() || last.index < self.consensus.raft().positions().base.index {
+            // The state is newer, or the log no longer continues from this snapshot.
+            return;
+        }
+
+        self.repair.state.begin_loading(&mut self.environment, now, last);
+        self.requests.forwarder.stop(if self.repair.state.is_diverged() { &Reason::Diverged } else { &Reason::Behind });
+        self.storage.snapshots.abandon();
+        self.machine.drop_state(&mut self.environment, &self.connections, &mut self.lease_ages);
+        self.environment.effects.publish = Some(self.published());
+    }
+
+    pub(super) fn snapshot_unreadable(&mut self, now: Now, reason: &str) {
+        self.environment.diary.note(DiaryKind::Damage, format!("cannot read the received snapshot: {reason}"));
+        self.repair.state.end_loading();
+        self.repair.state.check_repair_from_disk(&mut self.environment, &self.consensus, now);
     }
 
     /// Installs a snapshot if it is newer than this member's state. Returns the state that is no longer needed.
@@ -236,9 +271,11 @@ impl Member {
     /// has reached the applied index.
     fn replace_state(&mut self, now: Now, taken_at: Index, state: State) -> State {
         let before = self.machine.replace(&mut self.lease_ages, state);
+        if self.repair.state.is_diverged() {
+            // This member's own earlier snapshots may be wrong too.
+            self.storage.snapshots.request_now();
+        }
         self.repair.state_replaced(&mut self.environment, now, taken_at);
-        // This member's own earlier snapshots may be wrong too.
-        self.storage.snapshots.request_now();
         self.machine.republish();
         self.requests.forwarder.start_again();
         // A leader that found no successor during the repair becomes active again.

@@ -1,14 +1,14 @@
 //! The end of a turn: requests reach the leader, decisions reach Raft, and the effects of all rooms are collected.
 
 use super::Member;
-use crate::member::common::event::MemberEffects;
+use crate::member::common::event::{Answer, MemberEffects};
 use crate::member::common::request::{Request, Requester};
 use crate::member::leader::Leader;
 use crate::member::leader::active::LeaderState;
 use crate::member::leader::context::DecisionContext;
 use crate::member::reports::name_unknown_protocols;
 use crate::message::LeaderRequest;
-use crate::{Batch, MembershipChange, Now, Reason};
+use crate::{Batch, Failure, MembershipChange, Now, Reason};
 
 /// The most entries that a leader proposes in a row before it handles Raft's output.
 const ENTRIES_PER_TURN: usize = 4;
@@ -19,6 +19,8 @@ impl Member {
         self.environment.needs_next_turn = false;
         self.leader.begin_turn();
         self.requests.set_now(now);
+        let version = self.cluster.state.level().version;
+        self.storage.memory.follow(&mut self.environment, self.consensus.raft().membership(), version);
 
         // This turn's keepalives count before any lease expires.
         if self.requests.take_keepalive() {
@@ -61,6 +63,9 @@ impl Member {
             self.requests.forwarder.stop(&Reason::Stopping);
         }
         self.requests.flush(&mut self.environment);
+        if self.machine.state().is_dropped() {
+            self.withdraw_answers();
+        }
 
         // The reports come last, so that they show the whole turn.
         self.reports.explain_quota_refusals(&mut self.environment, &self.machine, now);
@@ -72,10 +77,23 @@ impl Member {
         std::mem::take(&mut self.environment.effects)
     }
 
+    /// Fails the answers whose clients would read the state next. The state was dropped later in their turn.
+    fn withdraw_answers(&mut self) {
+        for (_, answer) in &mut self.environment.effects.answers {
+            match answer {
+                Ok(Answer::Barrier) => *answer = Err(Failure::NotApplied(Reason::Behind)),
+                Ok(Answer::Decided(_)) => *answer = Err(Failure::Unknown(Reason::Behind)),
+                _ => {}
+            }
+        }
+    }
+
     /// Runs until Raft has no more effects. One room can create work for another: an election releases requests, and a
     /// request becomes an entry.
     fn run_raft(&mut self, now: Now) {
-        let mut apply_budget = self.environment.applied_per_turn();
+        // A follower that holds writes back leaves them in its log. A state that was given up takes none.
+        let holds_writes = self.storage.memory.holds_writes() && !self.repair.state.replaces_state();
+        let mut apply_budget = if holds_writes { 0 } else { self.environment.applied_per_turn() };
         loop {
             self.forward_to_leader(now);
             self.lead(now);
@@ -94,7 +112,7 @@ impl Member {
 
         // The rest of the committed entries must not wait for the next event.
         let positions = self.consensus.raft().positions();
-        if positions.applied < positions.commit && self.consensus.raft().unapplied().next().is_some() {
+        if !holds_writes && positions.applied < positions.commit && self.consensus.raft().unapplied().next().is_some() {
             self.environment.needs_next_turn = true;
         }
     }
@@ -235,7 +253,7 @@ impl Member {
             &self.lease_ages,
             &cluster.state,
             &mut self.random,
-            low_space,
+            (low_space, storage.memory.is_short()),
             now,
         );
         work(&mut self.leader, &mut context);
@@ -269,7 +287,7 @@ impl Member {
     }
 
     fn defragment(&mut self) {
-        if !self.machine.is_defragmenting() || self.has_branch() {
+        if !self.machine.is_defragmenting() || self.has_branch() || self.storage.memory.holds_writes() {
             return;
         }
         let working = self.leader.active_mut().map(LeaderState::newest_mut);

@@ -14,7 +14,7 @@ use super::background::BackgroundQueue;
 use super::context::DecisionContext;
 use super::decision::Decider;
 use super::entry_times::EntryTimes;
-use super::history::HistoryBound;
+use super::history::{HistoryBound, deletion_room};
 use super::pipeline::{Pipeline, Tail};
 use super::quota::is_near;
 use super::replies::BarrierRequest;
@@ -217,6 +217,7 @@ impl LeaderState {
         let is_exclusive = protocol.writes_other_tables();
         let call = Call {
             peer_protocol: context.level.version,
+            deletion_room: deletion_room(context, self.decider.working.state()),
             context: Context { random: context.random.next(), origin, term: self.term.0, expiry },
             unix_milliseconds: context.now.unix_milliseconds,
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },

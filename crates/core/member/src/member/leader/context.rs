@@ -11,12 +11,15 @@ use crate::member::leases::ages::LeaseAges;
 use crate::member::membership::state::MembershipState;
 use crate::member::storage::disk_space::LowSpace;
 use crate::release::FeatureLevel;
-use crate::{Limits, Now, Protocols};
+use crate::{Limits, Now, Protocols, Quota};
 
 /// Everything a decision may depend on besides the state.
 pub(in crate::member) struct DecisionContext<'a> {
     pub(super) protocols: &'a Protocols,
     pub(super) limits: &'a Limits,
+    pub(super) quota: Quota,
+    /// Whether the memory of a voter is short.
+    pub(super) is_memory_short: bool,
     /// The state that is committed and applied.
     pub(super) committed: &'a State,
     pub(super) lease_ages: &'a LeaseAges,
@@ -41,12 +44,14 @@ impl<'a> DecisionContext<'a> {
         lease_ages: &'a LeaseAges,
         membership_state: &'a MembershipState,
         random: &'a mut Random,
-        low_space: Option<LowSpace>,
+        (low_space, is_memory_short): (Option<LowSpace>, bool),
         now: Now,
     ) -> DecisionContext<'a> {
         DecisionContext {
             protocols: &environment.protocols,
             limits: &environment.options.limits,
+            quota: environment.quota,
+            is_memory_short,
             committed: machine.state(),
             lease_ages,
             level: membership_state.level(),
@@ -57,5 +62,10 @@ impl<'a> DecisionContext<'a> {
             awake: environment.clock.awake(),
             random,
         }
+    }
+
+    /// The memory that history may take beyond its floors: the room that the data do not use.
+    pub(super) fn spare_bytes(&self, state: &State) -> u64 {
+        if self.is_memory_short { 0 } else { self.quota.free_bytes(state) }
     }
 }

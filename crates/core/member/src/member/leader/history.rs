@@ -1,10 +1,12 @@
 //! Automatic compaction: the leader keeps the history of each protocol within its limits of size and age.
 //!
-//! A history beyond its limit loses its older half. One exception serves clients that read old revisions: their *young*
-//! history, up to [`Limits::young_history`], stays as far as the free quota has room for it. That room shrinks when the
-//! data grow, so history never costs a write.
+//! A history beyond its limit loses its older half. For clients that read old revisions, *young* history, up to
+//! [`Limits::young_history`], may exceed that limit.
+//!
+//! Each history has a *floor* that no other takes. Beyond their floors, the histories share the free part of the quota.
+//! That room shrinks when the data grow, so history never costs a write.
 
-use state::Retained;
+use state::{Retained, State};
 
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
@@ -42,21 +44,20 @@ impl HistoryBound {
         let checks_ages = self.is_age_check_due(context);
         let state = decider.working.state();
 
-        let spare = limits.spare_bytes(state, context.protocols);
-        let total = limits.total_history_bytes.saturating_add(spare).min(voters_bytes);
-        let mut share = u64::MAX;
-        if state.history_bytes() > total {
-            share = fair_share(state.histories().map(|history| history.bytes()).collect(), total);
-        }
-        let long = limits.history_bytes.min(share);
-        let short = long.min(limits.short_history_bytes);
-        let young = Young {
-            milliseconds: milliseconds(limits.young_history),
-            room: limits.history_bytes.saturating_add(spare).min(share),
-        };
+        let floor = |history: &Retained<'_>| floor_bytes(context, history);
+        let spare = context.spare_bytes(state);
+        let in_memory =
+            fair_share(state.histories().map(|history| history.bytes().saturating_sub(floor(&history))), spare);
+        let on_disk = fair_share(state.histories().map(|history| history.bytes()), voters_bytes);
 
         let mut due = Vec::new();
         for history in state.histories() {
+            let memory_room = floor(&history).saturating_add(in_memory);
+            let room = memory_room.min(on_disk);
+            let long = limits.history_bytes.min(room);
+            let short = long.min(limits.short_history_bytes);
+            let young = Young { milliseconds: milliseconds(limits.young_history), room };
+
             let table = history.table();
             let too_large = if !context.protocols.has_long_history(table) {
                 outgrown(history, short, limits)
@@ -76,11 +77,15 @@ impl HistoryBound {
 
             // Watchers read changes from committed states, so compaction stops at the committed revision.
             let revision = too_large.max(too_old).map(|revision| revision.min(context.committed.revision()));
-            // The history keeps the rows that were deleted at the compacted revision. On a full disk, compact one more
-            // revision to free them.
-            let holds_deleted_rows =
-                context.low_space.is_some() && history.bytes_at_point() > voters_bytes && background.is_empty();
-            let revision = revision.max(holds_deleted_rows.then(|| state.compacted_of(table) + 1));
+
+            // The history keeps the rows that were deleted at the compacted revision. One more revision frees them.
+            let at_point = history.bytes_at_point();
+            let fills_disk = context.low_space.is_some() && at_point > voters_bytes;
+            let fills_memory = at_point > memory_room / 16
+                && at_point + history.bytes() > memory_room
+                && state.compacted_of(table) <= context.committed.revision();
+            let frees_point = (fills_disk || fills_memory) && background.is_empty();
+            let revision = revision.max(frees_point.then(|| state.compacted_of(table) + 1));
             due.extend(revision.map(|revision| (table, revision)));
         }
 
@@ -133,18 +138,40 @@ fn milliseconds(time: std::time::Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// The memory that the history of one deletion may take: see [`state::Transaction::set_deletion_room`].
+pub(super) fn deletion_room(context: &DecisionContext<'_>, state: &State) -> u64 {
+    let free = context.spare_bytes(state).saturating_sub(state.history_bytes());
+    free.saturating_add(context.limits.memory_margin_bytes())
+}
+
+/// The bytes of a history that stay, however large the data and the other histories are.
+fn floor_bytes(context: &DecisionContext<'_>, history: &Retained<'_>) -> u64 {
+    let limits = context.limits;
+    if context.protocols.has_long_history(history.table()) {
+        limits.history_floor_bytes.min(limits.history_bytes)
+    } else {
+        limits.short_history_floor_bytes.min(limits.short_history_bytes).min(limits.history_bytes)
+    }
+}
+
 /// The most bytes that one history may have, if all together may have `total`. Small histories stay whole, and the
 /// others share the rest equally.
-fn fair_share(mut sizes: Vec<u64>, mut total: u64) -> u64 {
+fn fair_share(sizes: impl Iterator<Item = u64> + Clone, total: u64) -> u64 {
+    if sizes.clone().sum::<u64>() <= total {
+        return total;
+    }
+
+    let mut sizes: Vec<u64> = sizes.collect();
     sizes.sort_unstable();
+    let mut left = total;
     for (position, size) in sizes.iter().enumerate() {
-        let share = total / (sizes.len() - position) as u64;
+        let share = left / (sizes.len() - position) as u64;
         if *size > share {
             return share;
         }
-        total -= size;
+        left -= size;
     }
-    u64::MAX
+    unreachable!("the sizes exceed the total")
 }
 
 /// The revision to compact to, if the history is too large. Only the history's own revisions count: the shared revision

@@ -3,8 +3,8 @@
 //! All other changes pass: deletions, lease expiries, compaction, and replacing a row by one that is no larger. So
 //! there is no alarm to disarm: writes resume as soon as enough data are deleted.
 //!
-//! A protocol may always grow to its *reserve*, a sixteenth of the hard limit, so the state can exceed the limit by the
-//! reserves. A protocol's own `NAME.quota_bytes` holds even within its reserve.
+//! A protocol may always grow to its *reserve*, so the state can exceed the limit by the reserves. A protocol's own
+//! `NAME.quota_bytes` holds even within its reserve.
 //!
 //! A row's revisions and counters can take more bytes when it is rewritten. Some are part of the value, where they look
 //! like data. So a request that adds no row may add [`HEADER_BYTES`] for each row that it puts. This allowance ends
@@ -20,7 +20,7 @@ use crate::member::storage::disk_space::LowSpace;
 use crate::{Protocol, ProtocolId, bytes_used};
 
 /// [`is_near`] assumes that a request adds at most this many rows. A larger request may exceed the quota once, by
-/// `quota_row_bytes` for each further row.
+/// [`Quota::row_bytes`](crate::Quota::row_bytes) for each further row.
 const ROWS_PER_REQUEST: u64 = 16 * 1024;
 
 /// The bytes that [`Protocol::cache_tables`] may always hold.
@@ -38,14 +38,14 @@ pub(super) struct OverQuota {
 /// Whether the quota or a full disk might refuse this protocol's next request. The caller then keeps a state for the
 /// rollback.
 pub(super) fn is_near(context: &DecisionContext<'_>, protocol: &dyn Protocol, state: &State) -> bool {
-    let limits = context.limits;
+    let DecisionContext { limits, quota, .. } = context;
     // A request's growth is bounded by the size of its delta, which holds every row that it puts.
     let may_pass = |bytes: u64, limit: u64| bytes.saturating_add(limits.change_bytes as u64) > limit;
     let is_near_own = |id: ProtocolId, limit: u64| {
         protocol.writes_other_tables() || (id == protocol.id() && may_pass(used(state, protocol), limit))
     };
     context.low_space.is_some()
-        || may_pass(limits.counted_bytes(state) + ROWS_PER_REQUEST * limits.quota_row_bytes, limits.quota_hard_bytes)
+        || may_pass(quota.counted_bytes(state) + ROWS_PER_REQUEST * quota.row_bytes, quota.hard_bytes)
         || limits
             .protocol_quotas
             .iter()
@@ -78,7 +78,7 @@ fn admit_growth(
 ) -> Result<(), OverQuota> {
     let own = used(after, owner);
     let grown = own.saturating_sub(used(before, owner));
-    let overhead = |state: &State, protocol: &dyn Protocol| context.limits.row_overhead(state, protocol.tables());
+    let overhead = |state: &State, protocol: &dyn Protocol| context.quota.row_overhead(state, protocol.tables());
     if (grown == 0 && overhead(after, owner) <= overhead(before, owner)) || fills_only_cache(owner, before, after) {
         return Ok(());
     }
@@ -95,10 +95,10 @@ fn admit_growth(
     {
         return Err(OverQuota { bytes: own, limit });
     }
-    let bytes = context.limits.counted_bytes(after);
-    let limit = context.limits.quota_hard_bytes;
-    let reserve = context.limits.quota_reserve_bytes();
-    if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.limits.counted_bytes(before) {
+    let bytes = context.quota.counted_bytes(after);
+    let limit = context.quota.hard_bytes;
+    let reserve = context.quota.reserve_bytes;
+    if bytes <= limit || own + overhead(after, owner) <= reserve || bytes <= context.quota.counted_bytes(before) {
         return Ok(());
     }
     let others = context.protocols.iter().filter(|other| other.id() != owner.id());

@@ -16,6 +16,9 @@
 //! - *Decayed*: the member finds by itself that rows changed in its memory. It replays the log on its own snapshot, and
 //!   asks the leader only if that fails. So a single member can be repaired too.
 //!
+//! A member without memory for a second state takes the same path to install a snapshot. Its state is *dropped*, which
+//! is no fault: see `driver::recovery`.
+//!
 //! The log stays valid, because entries have their own checksums. So the member keeps voting and acknowledging entries.
 //! But it cannot decide requests: as leader it transfers the leadership, and as follower it rarely campaigns.
 //!
@@ -25,7 +28,7 @@
 //! entry 80. Meanwhile it has applied entry 100. It replays entries 81 to 100 on the snapshot, replaces its state with
 //! the result, and serves again.
 
-use raft::{Body, Entries, Fetch, Index, NodeId, Reader};
+use raft::{Body, Entries, Fetch, Index, LogId, NodeId, Reader};
 use state::State;
 
 use super::digests::Divergence;
@@ -58,6 +61,10 @@ pub(in crate::member) struct StateRepair {
     since: Option<Monotonic>,
     /// Whether the state is known to be wrong, and not merely suspect.
     certain: bool,
+    /// Whether the state was not suspect when it was dropped.
+    is_catching_up: bool,
+    /// Whether the shell reads a snapshot from the disk.
+    is_loading: bool,
     /// The time of the next request for the leader's snapshot.
     ask_at: Monotonic,
     /// The earliest time of the next leadership transfer.
@@ -91,6 +98,36 @@ struct Received {
 impl StateRepair {
     pub(in crate::member) fn is_under_way(&self) -> bool {
         self.since.is_some()
+    }
+
+    /// Whether the state is suspect, or known to be wrong.
+    pub(in crate::member) fn is_diverged(&self) -> bool {
+        self.is_under_way() && !self.is_catching_up
+    }
+
+    pub(in crate::member) fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    /// Records that the state is dropped, and that the snapshot at `last` is read from the disk in its place.
+    pub(in crate::member) fn begin_loading(&mut self, environment: &mut Environment, now: Now, last: LogId) {
+        self.is_catching_up |= !self.is_under_way();
+        self.begin(environment, now);
+        self.give_up(now.monotonic());
+        self.is_loading = true;
+        environment.effects.discarded.extend(self.received.take().map(|received| received.state));
+        environment.effects.load_snapshot = Some(last);
+        let line = format!(
+            "drops its state to read the snapshot of entry {}, because its memory has no room for both. It serves no \
+             client until then",
+            last.index
+        );
+        environment.diary.note(DiaryKind::Snapshot, line);
+    }
+
+    /// Records that the snapshot is read, or has failed. Without a usable state, the leader is asked for another.
+    pub(in crate::member) fn end_loading(&mut self) {
+        self.is_loading = false;
     }
 
     /// Returns the target of a leadership transfer, if one is due. Attempts are spaced out, because each refusal would
@@ -208,7 +245,8 @@ impl StateRepair {
         now: Now,
     ) {
         let base = consensus.raft().positions().base.index;
-        if !self.replaces_state() || self.received.as_ref().is_some_and(|received| received.reached >= base) {
+        let has_state = self.is_loading || self.received.as_ref().is_some_and(|received| received.reached >= base);
+        if !self.replaces_state() || has_state {
             return;
         }
         if consensus.is_only_voter(environment) {
@@ -288,13 +326,15 @@ impl StateRepair {
         let Some(leader) = consensus.soft_state().leader.filter(|leader| connections.is_connected(*leader)) else {
             return;
         };
-        let has_received = self.received.is_some();
+        let has_received = self.received.is_some() || self.is_loading;
         if !self.replaces_state() || has_received || now.monotonic() < self.ask_at {
             return;
         }
         self.ask_at = now.monotonic().saturating_add(ASK_AGAIN);
         // The snapshot must reach the entries in memory, because the log on this disk may be unreadable.
-        let above = consensus.raft().held_from().min(machine.applied());
+        // A file that could not be read may have been older than this member's own, so the next one is the newest.
+        let least = if machine.state().is_dropped() { machine.applied() } else { consensus.raft().held_from() };
+        let above = least.min(machine.applied());
         environment.effects.send.push((leader, PeerMessage::WantState { above: above.0 }));
     }
 
@@ -402,11 +442,16 @@ impl StateRepair {
         let took = self.since.take().map_or(0, |since| now.monotonic().since(since).as_millis());
         environment.effects.discarded.extend(self.received.take().map(|received| received.state));
         self.certain = false;
+        environment.status_due = true;
+
+        if std::mem::take(&mut self.is_catching_up) {
+            let line = format!("has read the snapshot of entry {taken_at} in {took} ms, serving again");
+            return environment.diary.note(DiaryKind::Snapshot, line);
+        }
         self.completed += 1;
         environment.diary.note(
             DiaryKind::Repaired,
             format!("state repaired after {took} ms from a snapshot of entry {taken_at}, serving again"),
         );
-        environment.status_due = true;
     }
 }

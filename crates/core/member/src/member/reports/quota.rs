@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::clock::{Duration, Monotonic};
 use crate::member::apply::StateMachine;
 use crate::member::common::environment::Environment;
-use crate::{DiaryKind, Failure, Limits, Now, ProtocolId, Reason, Usage};
+use crate::{DiaryKind, Failure, Now, ProtocolId, Quota, Reason, Usage};
 
 /// The shortest interval between diary entries about one protocol's refused requests.
 const REFUSALS_NOTED_EVERY: Duration = Duration::from_secs(300);
@@ -22,9 +22,9 @@ enum QuotaState {
 impl QuotaState {
     /// Updates the value for a state of `bytes`, and returns a diary entry if it has changed. The value falls only when
     /// the size is 1/32 below a quota, so that a size near the quota does not flood the diary.
-    fn update(&mut self, limits: &Limits, bytes: u64) -> Option<(DiaryKind, String)> {
-        let soft = limits.quota_soft_bytes;
-        let hard = limits.quota_hard_bytes;
+    fn update(&mut self, quota: &Quota, bytes: u64) -> Option<(DiaryKind, String)> {
+        let soft = quota.soft_bytes;
+        let hard = quota.hard_bytes;
         let is_well_below = |mark: u64| bytes < mark - mark / 32;
         let now = match *self {
             _ if bytes >= hard => QuotaState::Full,
@@ -39,8 +39,9 @@ impl QuotaState {
         *self = now;
         let text = match now {
             QuotaState::Full => format!(
-                "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols with more than a sixteenth of it cannot \
-                 add data: delete keys or raise the quota"
+                "quota exceeded: data size {bytes}, quota.hard_bytes = {hard}. Protocols beyond their reserve cannot \
+                 add data. Delete data, or {}",
+                quota.source.remedy()
             ),
             QuotaState::AboveSoft => format!(
                 "data size {bytes} exceeds quota.soft_bytes = {soft}; at quota.hard_bytes = {hard} writes that add data are \
@@ -66,7 +67,7 @@ impl QuotaWarnings {
     /// Notes in the diary when the committed state has crossed the soft or the hard quota.
     pub(super) fn check_quota(&mut self, environment: &mut Environment, machine: &StateMachine) {
         if let Some((kind, text)) =
-            self.fill.update(&environment.options.limits, environment.options.limits.counted_bytes(machine.state()))
+            self.fill.update(&environment.quota, environment.quota.counted_bytes(machine.state()))
         {
             environment.diary.note(kind, format!("{text}. Bytes by protocol: {}", usage(environment, machine)));
             environment.status_due = true;
@@ -86,9 +87,11 @@ impl QuotaWarnings {
             // The leader sends only the limit's value. An import can exceed the limit of a protocol other than its own.
             let with_this_limit = all.iter().filter(|usage| usage.quota_bytes == Some(*limit));
             let limited = with_this_limit.max_by_key(|usage| (Some(usage.protocol) == protocol, usage.bytes));
-            let is_shared = *limit == environment.options.limits.quota_hard_bytes;
+            let is_shared = *limit == environment.quota.hard_bytes;
             details.limited = limited.filter(|_| !is_shared).map(|usage| usage.name);
-            details.row_bytes = if is_shared { environment.options.limits.quota_row_bytes } else { 0 };
+            if details.limited.is_none() {
+                details.source = environment.quota.source;
+            }
             let name = own.map_or("a protocol", |usage| usage.name);
             if self.refusals_noted.get(&protocol).is_none_or(|at| now.monotonic() >= *at + REFUSALS_NOTED_EVERY) {
                 self.refusals_noted.insert(protocol, now.monotonic());
@@ -109,11 +112,11 @@ mod tests {
 
     #[test]
     fn each_crossing_of_a_quota_is_reported_once() {
-        let limits = Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..Limits::default() };
+        let limits = crate::Limits { quota_soft_bytes: 320, quota_hard_bytes: 640, ..crate::Limits::default() };
         let mut fill = QuotaState::default();
         let mut warnings = Vec::new();
         for bytes in [0, 319, 320, 315, 330, 640, 700, 630, 619, 311, 310, 309, 640, 0] {
-            if let Some((kind, _)) = fill.update(&limits, bytes) {
+            if let Some((kind, _)) = fill.update(&Quota::of(&limits), bytes) {
                 assert_eq!(kind, DiaryKind::Quota);
                 warnings.push((bytes, fill));
             }

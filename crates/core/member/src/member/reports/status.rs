@@ -73,10 +73,14 @@ pub(in crate::member) fn describe_stall(
     environment: &Environment,
     consensus: &Consensus,
     progress: &Progress,
-    diverged: bool,
+    repair: &StateRepair,
 ) -> Option<String> {
+    if repair.is_under_way() && !repair.is_diverged() {
+        return Some("this member has dropped its state, and reads a snapshot in its place".to_owned());
+    }
+
     let reason = progress.stall(environment, consensus)?;
-    let leader = leader_in_reach(consensus, diverged)?;
+    let leader = leader_in_reach(consensus, repair.is_under_way())?;
     Some(format!("{} leads in term {}, but {reason}", environment.diary.name(leader), consensus.soft_state().term.0))
 }
 

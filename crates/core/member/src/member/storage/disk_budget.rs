@@ -143,6 +143,10 @@ impl Disks {
     ) {
         let limits = &environment.options.limits;
         let state = machine.state();
+        if state.is_dropped() {
+            return;
+        }
+
         if self.measurements.len() == MEASUREMENTS {
             self.measurements.pop_front();
         }
@@ -158,7 +162,7 @@ impl Disks {
         self.budget.history_bytes = self.budget.history_bytes.min(in_memory);
         let bytes = self.budget.history_bytes;
         let is_near = state.history_bytes() > bytes / 2;
-        let is_below_limits = bytes < limits.history_bytes.min(limits.total_history_bytes);
+        let is_below_limits = bytes < limits.history_bytes;
         self.is_small |= is_near || is_below_limits;
         if self.is_small {
             let to_all = connections.connected().iter().map(|&peer| (peer, PeerMessage::HistoryRoom { bytes }));

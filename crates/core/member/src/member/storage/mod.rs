@@ -1,4 +1,4 @@
-//! Storage policy: snapshots and their transfer, log compaction, disk space, scrubbing and the continuous backup.
+//! Storage policy: snapshots and their transfer, log compaction, disk space, memory, scrubbing and the continuous backup.
 //!
 //! This room may import `common`, `peers`, `apply`, `consensus` and `membership`.
 
@@ -6,6 +6,7 @@ pub(super) mod archiving;
 mod catch_up;
 pub(super) mod disk_budget;
 pub(super) mod disk_space;
+mod memory;
 mod schedule;
 mod scrub;
 pub(super) mod snapshot_transfer;
@@ -18,6 +19,7 @@ use self::archiving::Backup;
 use self::catch_up::CatchUp;
 use self::disk_budget::Disks;
 use self::disk_space::Space;
+use self::memory::MemoryBudget;
 use self::scrub::ScrubState;
 use self::snapshot_transfer::Transfers;
 use self::snapshots::{Compaction, SnapshotPlan};
@@ -26,12 +28,13 @@ use crate::member::common::environment::Environment;
 use crate::member::common::event::{Corruption, DiskShortage};
 use crate::member::consensus::Consensus;
 use crate::member::peers::Connections;
-use crate::{Batch, MemberOptions, Now};
+use crate::{Batch, MemberOptions, Now, Quota};
 
 /// The parts of this room, and the operations that span several of them. Each part hides its own data.
 pub(super) struct Storage {
     pub(super) space: Space,
     pub(super) disks: Disks,
+    pub(super) memory: MemoryBudget,
     pub(super) transfers: Transfers,
     pub(super) backup: Backup,
     pub(super) scrub: ScrubState,
@@ -44,11 +47,12 @@ impl Storage {
         Storage {
             space: Space::default(),
             disks: Disks::default(),
+            memory: MemoryBudget::new(&options.limits),
             transfers: Transfers::default(),
             backup: Backup::new(options.archives),
             scrub: ScrubState::default(),
             catch_up: CatchUp::default(),
-            snapshots: SnapshotPlan::restore(recovered, state, &options.limits),
+            snapshots: SnapshotPlan::restore(recovered, state, &Quota::of(&options.limits)),
         }
     }
 
@@ -82,7 +86,7 @@ impl Storage {
 
     /// Whether a leader must hold writes back until its snapshot is written. A full disk refuses them instead.
     pub(super) fn holds_writes_back(&self) -> bool {
-        self.snapshots.is_overtaken(&self.disks) && !self.space.is_short()
+        self.memory.holds_writes() || (self.snapshots.is_overtaken(&self.disks) && !self.space.is_short())
     }
 
     /// A snapshot is durable: compacts the log, and sends the snapshot to the peers that wait for it.
@@ -219,6 +223,7 @@ impl Storage {
     #[must_use]
     pub(super) fn forget_space_of(&mut self, peer: NodeId) -> bool {
         self.disks.forget(peer);
+        self.memory.forget(peer);
         self.space.forget(peer)
     }
 }

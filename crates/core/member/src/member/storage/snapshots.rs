@@ -41,7 +41,7 @@ use crate::member::common::diary::text::describe_log_id;
 use crate::member::common::environment::Environment;
 use crate::member::common::event::SnapshotRequest;
 use crate::member::consensus::Consensus;
-use crate::{Batch, DiaryKind, Limits, Now};
+use crate::{Batch, DiaryKind, Now, Quota};
 
 /// The delay before a failed, required snapshot is retried.
 const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(3);
@@ -93,15 +93,19 @@ pub(super) enum Compaction {
 
 impl SnapshotPlan {
     /// Starts from the snapshot that was loaded with the log.
-    pub(super) fn restore(recovered: &Recovered<Batch>, state: &State, limits: &Limits) -> SnapshotPlan {
-        let peak_bytes = limits.counted_bytes(state) + state.history_bytes();
+    pub(super) fn restore(recovered: &Recovered<Batch>, state: &State, quota: &Quota) -> SnapshotPlan {
+        let peak_bytes = quota.counted_bytes(state) + state.history_bytes();
         SnapshotPlan { newest: recovered.loaded.clone(), peak_bytes, ..SnapshotPlan::default() }
     }
 
     /// Schedules a snapshot if a restart would load far more than this state holds. A routine compaction, which halves
     /// the history, stays below the threshold.
-    fn follow_size(&mut self, state: &State, limits: &Limits) {
-        let data = limits.counted_bytes(state);
+    fn follow_size(&mut self, state: &State, quota: &Quota) {
+        if state.is_dropped() {
+            return;
+        }
+
+        let data = quota.counted_bytes(state);
         let history = state.history_bytes();
         self.peak_bytes = self.peak_bytes.max(data + history);
         if self.peak_bytes > 2 * data + 3 * history + START_SURPLUS_BYTES {
@@ -186,7 +190,7 @@ impl SnapshotPlan {
         consensus: &mut Consensus,
         machine: &StateMachine,
     ) {
-        self.follow_size(machine.state(), &environment.options.limits);
+        self.follow_size(machine.state(), &environment.quota);
         let raft = consensus.raft();
         if let Some(request) = self.prepared.take_if(|request| request.meta.last.index <= raft.durable_to()) {
             let line = format!("writes a snapshot of {}", describe_log_id(request.meta.last));

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use os::Poller;
 use raft::{Fetch, Write};
+use state::State;
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -303,6 +304,9 @@ impl Core {
                 self.shared.hub.retain_undispatched(&self.published.borrow(), &view);
             }
             replaced = Some(replace_view(&self.published, view, needs_task));
+        }
+        if let Some(last) = effects.load_snapshot {
+            self.store.clone().load(last, effects.discarded.iter().map(State::lineage).collect());
         }
         if !effects.discarded.is_empty() {
             drop_in_background(&self.runtime, (before, replaced, effects.discarded));

@@ -157,6 +157,11 @@ impl Checking {
         Ok(Some(block.len()))
     }
 
+    /// The snapshot's last entry and membership.
+    pub(super) fn into_meta(self) -> SnapshotMeta {
+        self.blocks.meta
+    }
+
     /// The sizes of the tables that are read so far.
     pub(super) fn sizes(&self) -> &[TableSize] {
         self.check.sizes()

@@ -1,6 +1,4 @@
-//! Measurement of the data folder and of the resident memory, for the member's disk budget and status.
-//!
-//! Resident memory above two thirds of `limits.memory_bytes` asks the member to defragment its state.
+//! Measurement of the data folder, for the member's disk budget and status.
 
 use std::io;
 use std::path::Path;
@@ -30,20 +28,9 @@ fn run(data: &Path, shared: &Weak<Shared>) {
         if let Ok(usage) = measured {
             shared.inbox.post(Event::DiskMeasured(usage));
         }
-        if shared.limits.memory_bytes.is_some_and(|limit| resident_bytes() > Some(limit / 3 * 2)) {
-            shared.inbox.post(Event::MemoryShort);
-        }
         drop(shared);
         std::thread::sleep(INTERVAL);
     }
-}
-
-/// The resident memory of this process in bytes, if the system reports it.
-#[must_use]
-pub fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
 fn measure(data: &Path) -> io::Result<DiskUsage> {

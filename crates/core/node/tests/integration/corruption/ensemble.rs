@@ -353,7 +353,7 @@ impl Ensemble {
         let kept = receiver.is_some_and(|receiver| {
             let mut file = receiver.snapshots.begin_receiving().unwrap();
             receiver.snapshots.receive(&mut file, &bytes).unwrap();
-            let Ok((meta, state)) = receiver.snapshots.finish_receiving(file, bytes.len() as u64) else {
+            let Ok((meta, Some(state))) = receiver.snapshots.finish_receiving(file, bytes.len() as u64) else {
                 return false;
             };
             receiver.member.step(now, Event::SnapshotReceived { meta, state: Box::new(state) });

@@ -325,7 +325,6 @@ async fn short_memory_closes_a_connection_whose_watch_is_not_read() {
     for _ in 0..3 {
         live.kv().put(put("large", 200_000)).await.unwrap();
     }
-    let _spared = live.member.handle().slow_reader(node::Reading::Backup);
     let mut client = Client::connect(&live).await;
     client.block_watch_stream(revision).await;
     let write = async { while live.kv().put(put("other", 0)).await.is_ok() {} };

@@ -123,12 +123,12 @@ impl Client {
         }
     }
 
-    /// Whether a state waits for this client under `limits.memory_bytes`: in a long list, or in an answer that cannot be taken yet.
+    /// Whether a state waits for this client while memory is tight: in a long list, or in an answer that cannot be taken yet.
     pub(super) fn keeps_old_state(&self) -> bool {
         let has_state =
             |stage: &Stage| matches!(stage, Stage::Decided { .. } | Stage::Synced { .. } | Stage::AfterBarrier { .. });
         (self.is_full() || !(self.queue.is_empty() || self.awaits_answer()))
-            && self.shared.handle.limits().memory_bytes.is_some()
+            && self.shared.handle.limits().is_memory_tight()
             && (matches!(self.rest, Some(UnsentResponse::List(_))) || self.queue.stages().any(has_state))
     }
 
@@ -136,7 +136,7 @@ impl Client {
         self.client_info().meter.note_limit("limits.memory_bytes");
         let session = self.binding.session;
         let peer = self.client_info().peer;
-        info!(%session, %peer, "connection closed: limits.memory_bytes has no room for its unread responses");
+        info!(%session, %peer, "connection closed: memory is short, and has no room for its unread responses");
     }
 
     /// When [`Client::check`] is due.
@@ -222,6 +222,11 @@ impl Client {
         present.omits_paths = own + listed > least / 3 && self.watch_account.is_scarce(limit, listed);
         let more: usize = watches.into_iter().map(|(path, watch_type)| present.growth(path, watch_type)).sum();
         drop(present);
+        if more > 0 && own + more > least && !self.shared.handle.memory().has_free(more) {
+            self.client_info().meter.note_limit("limits.memory_bytes");
+            return false;
+        }
+
         let left = self.watch_account.left(limit).saturating_sub(more);
         let fits = more == 0 || own + more <= least.max(left.saturating_mul(WATCH_BYTES_PER_BYTE_LEFT));
         if !fits {

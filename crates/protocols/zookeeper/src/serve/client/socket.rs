@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::task::Poll;
 
 use frontend::is_stopping;
-use node::{Delivery, Mailbox, Reading};
+use node::{Delivery, Mailbox};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
@@ -58,7 +58,7 @@ pub(in crate::serve) async fn serve_session(
             alarm.as_mut().reset(at);
         }
         if client.keeps_old_state() != eviction.is_some() {
-            eviction = eviction.is_none().then(|| client.shared.handle.slow_reader(Reading::Response));
+            eviction = eviction.is_none().then(|| client.shared.handle.slow_reader());
         }
         tokio::select! {
             biased;

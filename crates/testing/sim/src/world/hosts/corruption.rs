@@ -165,8 +165,8 @@ impl Hosts {
         let mut events = Vec::new();
         let wait = match &mut process.scrub {
             Scrub::Resting => {
-                // A defragmentation may come at any time, and must change nothing.
-                process.inbox.push(Event::MemoryShort);
+                // A defragmentation may come at any time, and must change nothing. A process that keeps growing causes one.
+                process.inbox.push(Event::MemoryMeasured { held_bytes: scheduler.now(), holds_writes: false });
                 let [log, snapshots] = host.disk.handles();
                 process.scrub = Scrub::Reading(Box::new(ScrubRound::begin(log, host.disk.log_index(), snapshots)));
                 0

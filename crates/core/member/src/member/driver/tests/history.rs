@@ -146,8 +146,9 @@ fn only_a_protocol_that_serves_old_revisions_keeps_a_long_history() {
 }
 
 #[test]
-fn the_limit_of_all_histories_compacts_the_large_ones() {
-    let mut ensemble = Ensemble::new(1, Limits { total_history_bytes: 10_000, ..Limits::default() });
+fn the_histories_share_the_free_quota_and_the_large_ones_give_way() {
+    let limits = Limits { history_floor_bytes: 0, short_history_floor_bytes: 0, ..Limits::default() };
+    let mut ensemble = Ensemble::new(1, Limits { quota_hard_bytes: 10_000, ..limits });
     let own = ensemble.leader();
     for _ in 0..15 {
         annex(&mut ensemble, own);
@@ -284,8 +285,9 @@ fn the_smallest_machine_bounds_the_young_history() {
     let mut ensemble = Ensemble::new(3, limits);
     ensemble.pass(Duration::from_secs(1));
     let small = ensemble.follower();
-    ensemble.seats.get_mut(&small).expect("the member exists").member.environment.options.limits.machine_bytes =
-        Some(8 * 50_000);
+    let limits = &mut ensemble.seats.get_mut(&small).expect("the member exists").member.environment.options.limits;
+    limits.memory_bytes = Some(8 * 50_000);
+    limits.is_memory_found = true;
 
     for _ in 0..10 {
         churn(&mut ensemble, 50, Duration::ZERO);

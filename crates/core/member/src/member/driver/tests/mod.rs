@@ -20,6 +20,7 @@ mod lease_quorum;
 mod lease_time;
 mod log_memory;
 mod membership;
+mod memory;
 mod neighbours;
 mod progress;
 mod quota;
@@ -265,6 +266,8 @@ struct Seat {
     durable: u64,
     /// The snapshots that the member has tried to write.
     snapshot_attempts: Vec<SnapshotMeta>,
+    /// The snapshots that the member has asked to read in place of its state.
+    loads: Vec<raft::LogId>,
     request_traces: Vec<crate::RequestTrace>,
     entry_traces: Vec<crate::EntryTrace>,
 }
@@ -373,6 +376,7 @@ impl Ensemble {
                 writes: VecDeque::new(),
                 durable: 0,
                 snapshot_attempts: Vec::new(),
+                loads: Vec::new(),
                 request_traces: Vec::new(),
                 entry_traces: Vec::new(),
             }
@@ -491,6 +495,7 @@ impl Ensemble {
                 let arrival = sent.map(received).into_iter().chain([(id, Event::SnapshotSent { to, at, delivered })]);
                 self.in_transit.as_mut().unwrap_or(&mut events).extend(arrival);
             }
+            seat.loads.extend(effects.load_snapshot);
             self.jobs.extend(effects.jobs.into_iter().map(|job| (id, job)));
             seat.published = effects.publish.or(seat.published.take());
             seat.status = effects.status.or(seat.status.take());

@@ -46,7 +46,7 @@ fn growth_is_refused_and_everything_else_goes_on_and_writes_resume_by_themselves
     assert!(state.bytes() < 4_000 && state.get(super::TABLE, b"b").is_none());
     ensemble.pass(std::time::Duration::from_secs(1));
     let status = ensemble.seat(leader).status.as_ref().expect("a status exists");
-    assert_eq!((status.counters.over_quota, status.quota_hard_bytes), (3, 4_000));
+    assert_eq!((status.counters.over_quota, status.quota.hard_bytes), (3, 4_000));
     let hashes: Vec<u128> = ensemble.seats.values().map(|seat| seat.member.machine.state().hash()).collect();
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]), "refused writes leave no trace on any member");
 }
@@ -195,7 +195,7 @@ fn an_import_counts_for_the_protocol_whose_tables_it_writes() {
 
 #[test]
 fn a_quota_that_follows_from_the_memory_counts_tiny_rows_and_names_that_key() {
-    let mut ensemble = Ensemble::new(1, Limits { quota_row_bytes: 1_000, ..limits() });
+    let mut ensemble = Ensemble::new(1, Limits { memory_quota_bytes: Some(400), ..limits() });
     let own = ensemble.leader();
     for name in [b"a", b"b", b"c", b"a"] {
         ensemble.done(own, &Ask::Put(name, 8));

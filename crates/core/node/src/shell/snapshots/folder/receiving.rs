@@ -1,12 +1,12 @@
 //! Reception of a peer's snapshot into the folder.
 //!
 //! The state is built while the pieces arrive, so it is ready soon after the last byte. The file gets its final name
-//! only after it is synced and verified from the device.
+//! only after it is synced and verified from the device. Without memory for that state, only the file is kept.
 
 use std::io::{self, IoSlice};
 
 use log::{Storage, crash_site};
-use raft::SnapshotMeta;
+use raft::{Index, SnapshotMeta};
 use state::State;
 
 use super::{Checking, KEEP, Loading, Snapshots, UNFINISHED, name_of};
@@ -27,8 +27,10 @@ pub struct IncomingSnapshot<F> {
 enum Stage {
     /// The state is being built. `None` before the head is read, and after [`IncomingSnapshot::pause`].
     Loading(Option<Box<Loading>>),
-    /// The state is complete, and the file is being verified from the device.
-    Checking(Box<(Checking, SnapshotMeta, State)>),
+    /// Only the file is written.
+    Storing,
+    /// The file is being verified from the device. The state is complete, if one was built.
+    Checking(Box<(Checking, Option<State>)>),
     /// The file is corrupt, has unknown tables, or could not be synced.
     Refused(io::Error),
     /// The result was returned.
@@ -49,6 +51,13 @@ impl<F> IncomingSnapshot<F> {
     /// Whether the snapshot has failed already, so that the transfer can end early.
     pub fn is_refused(&self) -> bool {
         matches!(self.stage, Stage::Refused(_))
+    }
+
+    /// Frees the partial state, and builds no other.
+    pub fn keep_only_file(&mut self) {
+        if matches!(self.stage, Stage::Loading(_)) {
+            self.stage = Stage::Storing;
+        }
     }
 
     /// Frees the partial state when the connection breaks, because the sender may never return. A resumed transfer
@@ -100,7 +109,8 @@ impl<S: Storage> Snapshots<S> {
         if self.storage.list()?.contains(&name) { self.storage.remove(&name) } else { Ok(()) }
     }
 
-    /// Verifies the received file, gives it its final name, and returns its content.
+    /// Verifies the received file, gives it its final name, and returns its content. The state is missing after
+    /// [`IncomingSnapshot::keep_only_file`].
     ///
     /// # Errors
     /// The storage fails, or the snapshot is corrupt.
@@ -108,7 +118,7 @@ impl<S: Storage> Snapshots<S> {
         &mut self,
         mut receiving: IncomingSnapshot<S::File>,
         length: u64,
-    ) -> io::Result<(SnapshotMeta, State)> {
+    ) -> io::Result<(SnapshotMeta, Option<State>)> {
         loop {
             if let Some(kept) = self.finish_piece(&mut receiving, length)? {
                 return Ok(kept);
@@ -116,20 +126,28 @@ impl<S: Storage> Snapshots<S> {
         }
     }
 
+    /// Loads the snapshot that ends at this entry.
+    ///
+    /// # Errors
+    /// The storage fails, or the snapshot is corrupt or no longer there.
+    pub fn read_stored(&mut self, last: Index) -> io::Result<(SnapshotMeta, State)> {
+        self.read_whole(&name_of(last))
+    }
+
     /// One step of [`Snapshots::finish_receiving`]. The last step returns the content.
     pub(crate) fn finish_piece(
         &mut self,
         receiving: &mut IncomingSnapshot<S::File>,
         length: u64,
-    ) -> io::Result<Option<(SnapshotMeta, State)>> {
+    ) -> io::Result<Option<(SnapshotMeta, Option<State>)>> {
         match std::mem::replace(&mut receiving.stage, Stage::Over) {
             Stage::Refused(problem) => Err(problem),
-            Stage::Loading(loading) => {
+            stage @ (Stage::Loading(_) | Stage::Storing) => {
                 if receiving.written != length {
                     let found = receiving.written;
                     return Err(io::Error::other(format!("it has {found} bytes, announced were {length}")));
                 }
-                receiving.stage = Stage::Loading(loading);
+                receiving.stage = stage;
                 if self.read_on(receiving)? {
                     self.begin_check(receiving)?;
                 }
@@ -141,7 +159,8 @@ impl<S: Storage> Snapshots<S> {
                     receiving.stage = Stage::Checking(under_way);
                     return Ok(None);
                 }
-                let (_, meta, state) = *under_way;
+                let (checking, state) = *under_way;
+                let meta = checking.into_meta();
                 let keep = if receiving.alone { 1 } else { KEEP };
                 self.finish(&receiving.file, &received_name(), &name_of(meta.last.index), keep)?;
                 Ok(Some((meta, state)))
@@ -169,13 +188,15 @@ impl<S: Storage> Snapshots<S> {
 
     /// Syncs the file, and begins to verify it from the device. Loading has read only the page cache.
     fn begin_check(&mut self, receiving: &mut IncomingSnapshot<S::File>) -> io::Result<()> {
-        let Stage::Loading(Some(loading)) = std::mem::replace(&mut receiving.stage, Stage::Over) else { return Ok(()) };
-        let (meta, state) = loading.finish()?;
+        let state = match std::mem::replace(&mut receiving.stage, Stage::Over) {
+            Stage::Loading(Some(loading)) => Some(loading.finish()?.1),
+            _ => None,
+        };
         crash_site("transfer.receive.before-check");
         self.storage.truncate(&receiving.file, receiving.written)?;
         self.storage.sync(&receiving.file)?;
         let checking = Checking::begin(&mut self.storage, &receiving.file)?;
-        receiving.stage = Stage::Checking(Box::new((checking, meta, state)));
+        receiving.stage = Stage::Checking(Box::new((checking, state)));
         Ok(())
     }
 }

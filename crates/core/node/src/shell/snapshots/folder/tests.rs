@@ -341,7 +341,10 @@ fn a_long_block_is_not_read_before_all_of_it_is_there() {
         90 => storage.fail_nothing(),
         _ => {}
     });
-    assert_eq!(receiver.finish_receiving(target, length).expect("the snapshot is intact").1.hash(), long.state.hash());
+    assert_eq!(
+        receiver.finish_receiving(target, length).expect("the snapshot is intact").1.unwrap().hash(),
+        long.state.hash()
+    );
 }
 
 #[test]
@@ -356,7 +359,7 @@ fn a_snapshot_whose_connection_breaks_again_and_again_is_kept_as_it_was_sent() {
             }
         });
         let (found, kept) = receiver.finish_receiving(target, length).expect("the snapshot is intact");
-        assert_eq!((found, kept.hash()), (meta(10), state(10_000).hash()));
+        assert_eq!((found, kept.unwrap().hash()), (meta(10), state(10_000).hash()));
     }
 }
 

@@ -21,6 +21,11 @@ impl Store {
         }
         warn!("memory error: data changed in RAM: {problem}. Test this machine's memory");
         self.shared.inbox.post(Event::Decayed);
+
+        // The member then asks its leader. The only voter stops, and its next start reads the disk.
+        if !self.has_room_to_load(request.state.bytes() + request.state.history_bytes()) {
+            return;
+        }
         match self.with_snapshots(|snapshots| snapshots.last_known(&request.meta.membership)) {
             Ok((meta, state)) => self.shared.inbox.post(Event::SnapshotReceived { meta, state: Box::new(state) }),
             Err(problem) => warn!("cannot read the state back from the disk: {problem}"),

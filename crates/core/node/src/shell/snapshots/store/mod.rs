@@ -21,11 +21,13 @@ use self::recheck::LastRecheck;
 use super::folder::{IncomingSnapshot, Snapshots};
 use super::transfer_retry::PartialSnapshot;
 use crate::handle::Shared;
+use crate::old_states::Saver;
 use crate::shell::system::large_pages::LargePages;
 use crate::shell::system::threads::{lower_priority, spawn};
 use member::{DataLoss, Event, SnapshotRequest, SnapshotTransferStep};
 
 mod memory_check;
+mod one_copy;
 mod receive_writer;
 mod recheck;
 #[cfg(test)]
@@ -70,9 +72,10 @@ impl Store {
     pub(in crate::shell) fn save(self, request: SnapshotRequest) {
         let shared = self.shared.clone();
         let saving = self.saving.clone();
+        let saver = Saver::new(&shared, &request.state);
         let work = move || {
             lower_priority();
-            self.shared.inbox.post(match self.save_all(&request) {
+            self.shared.inbox.post(match self.save_all(&request, &saver) {
                 Ok(()) => Event::SnapshotWritten { meta: request.meta },
                 Err(problem) => {
                     self.check_memory(&request, &problem);
@@ -109,8 +112,9 @@ impl Store {
     }
 
     /// Saves a snapshot in short steps, so that other users of the folder do not wait long. After each step it pauses
-    /// for as long as the step took. The log shares the disk, and queued I/O would delay clients' writes.
-    fn save_all(&self, request: &SnapshotRequest) -> io::Result<()> {
+    /// for as long as the step took. The log shares the disk, and queued I/O would delay clients' writes. It does not
+    /// pause while the member waits for its end.
+    fn save_all(&self, request: &SnapshotRequest, saver: &Saver) -> io::Result<()> {
         // On a full disk, this snapshot needs the space of an interrupted transfer. That transfer starts over.
         if request.alone
             && let Ok(mut received) = self.received.try_lock()
@@ -128,7 +132,9 @@ impl Store {
             }
             let took = began.elapsed();
             saving.took(took);
-            std::thread::sleep(took.min(PAUSE_MAX));
+            if !saver.is_awaited() {
+                std::thread::sleep(took.min(PAUSE_MAX));
+            }
         }
     }
 
@@ -178,7 +184,10 @@ impl Store {
         let (meta, state) = kept?;
         self.report(from, false, SnapshotTransferStep::Done);
         crash_site("transfer.receive.before-telling");
-        self.shared.inbox.post(Event::SnapshotReceived { meta, state: Box::new(state) });
+        self.shared.inbox.post(match state {
+            Some(state) => Event::SnapshotReceived { meta, state: Box::new(state) },
+            None => Event::SnapshotStored { meta },
+        });
         counted.succeeded();
         stream.write_u8(KEPT).await?;
         stream.flush().await
@@ -235,8 +244,12 @@ impl Store {
     async fn read_received(&self, partial: &Received) -> io::Result<bool> {
         let file = partial.file().clone();
         let written = partial.at();
+        let has_room = self.has_room_to_load(partial.left());
         self.with(move |snapshots| {
             let mut file = locked(&file);
+            if !has_room {
+                file.keep_only_file();
+            }
             snapshots.read_written(&mut file, written);
             Ok(file.is_refused())
         })
@@ -244,13 +257,17 @@ impl Store {
     }
 
     /// Verifies and installs the received file. The folder is locked for one step at a time.
-    async fn finish_receiving(&self, partial: Received) -> io::Result<(SnapshotMeta, State)> {
+    async fn finish_receiving(&self, partial: Received) -> io::Result<(SnapshotMeta, Option<State>)> {
         let store = self.clone();
         let work = move || {
             let length = partial.length();
             let file = partial.into_file();
             locked(&file).alone = store.shared.status.borrow().shortage.is_some();
             loop {
+                // After a broken connection, most of the state may be built only now.
+                if !store.has_room_to_load(0) {
+                    locked(&file).keep_only_file();
+                }
                 let kept = store.with_snapshots(|snapshots| snapshots.finish_piece(&mut locked(&file), length))?;
                 if let Some(kept) = kept {
                     return Ok(kept);

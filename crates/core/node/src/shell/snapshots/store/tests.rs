@@ -25,7 +25,8 @@ fn on_a_full_disk_a_save_removes_the_file_of_an_interrupted_transfer() {
     let save = |index, alone| {
         let meta =
             SnapshotMeta { last: LogId::new(Term(1), Index(index)), membership: Membership::of_voters([NodeId(1)]) };
-        store.save_all(&SnapshotRequest { meta, state: State::new(&[]), alone }).expect("saves");
+        let request = SnapshotRequest { meta, state: State::new(&[]), alone };
+        store.save_all(&request, &crate::old_states::Saver::new(&store.shared, &request.state)).expect("saves");
     };
     save(1, false);
     assert!(is_there(), "with enough disk space, the partial file stays");

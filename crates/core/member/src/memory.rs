@@ -1,0 +1,59 @@
+//! The marks of a member's memory. The process is measured, and more gives way at each mark that it passes.
+//!
+//! | mark | part of the memory | beyond it |
+//! |---|---|---|
+//! | short | 28/32 | history above its floors is compacted, and old states stop growing |
+//! | clients | 29/32 | connections, watches and large messages get only their protocol's floor |
+//! | full | 30/32 | writes that add data are refused |
+//!
+//! An *old state* is a clone that a read, a snapshot or a backup still uses. It keeps the rows that writes replace.
+
+use crate::Limits;
+
+/// The code that runs, and the kernel's memory for the process. The measurement includes neither.
+const UNMEASURED_BYTES: u64 = 16 << 20;
+
+/// The marks are counted in this many parts of the memory.
+const PARTS: u64 = 32;
+const SHORT_PARTS: u64 = 28;
+const CLIENT_PARTS: u64 = 29;
+const FULL_PARTS: u64 = 30;
+
+/// A machine with less memory has no room for buffers that no budget counts.
+const AMPLE_BYTES: u64 = 4 << 30;
+
+impl Limits {
+    /// The size of the process beyond which its memory is short.
+    #[must_use]
+    pub fn short_memory_bytes(&self) -> u64 {
+        self.memory_parts(SHORT_PARTS)
+    }
+
+    /// The size of the process up to which clients get more than their floors.
+    #[must_use]
+    pub fn clients_memory_bytes(&self) -> u64 {
+        self.memory_parts(CLIENT_PARTS)
+    }
+
+    /// The size of the process beyond which the data must not grow.
+    #[must_use]
+    pub fn full_memory_bytes(&self) -> u64 {
+        self.memory_parts(FULL_PARTS)
+    }
+
+    /// The memory that old states, and the history of one deletion, may take although memory is short.
+    #[must_use]
+    pub fn memory_margin_bytes(&self) -> u64 {
+        self.memory_bytes.map_or(u64::MAX, |bytes| bytes / PARTS)
+    }
+
+    /// Whether connections get small buffers, and the process no huge pages.
+    #[must_use]
+    pub fn is_memory_tight(&self) -> bool {
+        self.memory_bytes.is_some_and(|bytes| !self.is_memory_found || bytes < AMPLE_BYTES)
+    }
+
+    fn memory_parts(&self, parts: u64) -> u64 {
+        self.memory_bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(UNMEASURED_BYTES) / PARTS * parts)
+    }
+}
