@@ -1,29 +1,34 @@
-//! The rows with `limits.memory_bytes`: all protocols write until they are refused, and the full cluster goes through steps.
+//! The rows with little memory: all protocols write until they are refused, and the full cluster goes through steps.
 
 use std::io::{Read as _, Write as _};
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use conclave_e2e::ensemble::{Ensemble, Member};
-use conclave_e2e::process::{self, reset_peak};
+use conclave_e2e::process::reset_peak;
 use conclave_e2e::{admin, binary, eureka};
+use etcd_client::DeleteOptions;
 use test_kit::Wait;
 
-use super::clients::{Item, Protocol, set_node};
+use super::clients::{Item, Protocol, block_on, set_node};
+use super::control_group::ControlGroups;
 use super::crowd::Crowd;
 use super::session::{Session, batches};
 use super::{Arguments, PATIENT, chosen, line, name_of, peak_mebibytes};
 use crate::bench::neighbours::cluster::connect;
 use crate::bench::neighbours::zookeeper;
 
-/// The value of `limits.memory_bytes`.
-const MEMORY_MEBIBYTES: u64 = 256;
+const NAMES: [&str; 3] = ["m1", "m2", "m3"];
 
 /// The name, the protocol that fills the quota, and the bytes of a value. The other protocols fill their reserves.
 type Row = (&'static str, Protocol, usize);
 
 pub(super) const ROWS: &[Row] = &[
     ("limit-etcd-large", Protocol::Etcd, 100_000),
+    ("limit-etcd-medium", Protocol::Etcd, 2000),
+    // The allocator rounds such values up by a quarter, which is its most.
+    ("limit-etcd-rounded", Protocol::Etcd, 2050),
     ("limit-etcd-small", Protocol::Etcd, 32),
     ("limit-zookeeper-large", Protocol::ZooKeeper, 100_000),
     ("limit-zookeeper-small", Protocol::ZooKeeper, 32),
@@ -52,6 +57,10 @@ pub(super) enum Step {
     CatchUp,
     /// A fourth member joins while the values change
     Join,
+    /// The cluster loads its own backup of the largest protocol
+    Load,
+    /// One request deletes all keys of etcd, and the same number of new ones is written
+    Delete,
 }
 
 /// The acknowledged writes of one protocol.
@@ -67,37 +76,108 @@ struct Cluster {
     is_test_build: bool,
     /// The members' peaks in this step, in MiB. A member that was killed has two.
     peaks: Vec<(String, u64)>,
+    mebibytes: u64,
+    /// The program under test, and the older one if there is one. Each puts a member into its control group.
+    programs: (PathBuf, Option<PathBuf>),
+    /// It is dropped after the ensemble.
+    _groups: Option<ControlGroups>,
 }
 
-/// Prints a line for each step. Fails if a member passes the setting, a refusal is not the protocol's, or a write is lost.
+/// Prints a line for each step. Fails if a member passes its memory, a refusal is not the protocol's, or a write is lost.
 pub(super) fn run((name, filler, value_bytes): Row, arguments: &Arguments) -> anyhow::Result<()> {
-    let setting = format!("limits.memory_bytes={MEMORY_MEBIBYTES}MiB");
-    let mut settings = [&PATIENT[..], &[&setting]].concat();
-    // The probes of a full reserve of sets take a third of an unoptimised member's CPU time.
-    settings.extend(arguments.test_build.then_some("sentinel.quota_bytes=64KiB"));
-    let ensemble = Ensemble::start_as_shipped(3, &settings)?;
-    let mut cluster =
-        Cluster { ensemble, datasets: Vec::new(), is_test_build: arguments.test_build, peaks: Vec::new() };
-    let mut above = Vec::new();
-    for step in [None].into_iter().chain(chosen(&arguments.step).into_iter().map(Some)) {
-        let title = step.as_ref().map_or_else(|| "quota".to_owned(), name_of);
+    let mut cluster = Cluster::start(arguments)?;
+    let mut report = |title: &str, work: &dyn Fn(&mut Cluster, &Member) -> anyhow::Result<String>| {
+        let began = Instant::now();
         let leader = cluster.ensemble.member(&cluster.ensemble.leader_known_by("m1")?).clone();
-        let remark = match step {
-            None => cluster.fill(filler, value_bytes, &leader),
-            Some(step) => cluster.step(step, &leader),
-        };
-        let remark = remark.context(title.clone())?;
+        let remark = work(&mut cluster, &leader).context(title.to_owned())?;
         cluster.ensemble.members().to_vec().iter().try_for_each(|member| cluster.measure(member))?;
+
         let peak = cluster.peaks.iter().map(|(_, peak)| *peak).max().unwrap_or_default();
         let each: Vec<String> = cluster.peaks.drain(..).map(|(member, peak)| format!("{member} {peak}")).collect();
-        line(name, &title, &peak.to_string(), &format!("{}; leader {}. {remark}", each.join(", "), leader.name))?;
-        above.extend((peak > MEMORY_MEBIBYTES).then_some(title));
+        let seconds = began.elapsed().as_secs();
+        line(
+            name,
+            title,
+            &peak.to_string(),
+            &format!("{}; leader {}; {seconds} s. {remark}", each.join(", "), leader.name),
+        )?;
+        ensure!(peak <= arguments.memory, "a member has passed its memory in: {title}");
+        Ok(())
+    };
+
+    report("quota", &|cluster, leader| cluster.fill(filler, value_bytes, leader))?;
+    if arguments.older.is_some() {
+        report("mix", &|cluster, _| cluster.mix())?;
     }
-    ensure!(above.is_empty(), "a member has passed {setting} in: {}", above.join(" "));
+    for step in chosen(&arguments.step) {
+        report(&name_of(&step), &|cluster, leader| cluster.step(step, leader))?;
+    }
+    if arguments.older.is_some() {
+        report("way-back", &|cluster, _| cluster.go_back())?;
+    }
     Ok(())
 }
 
 impl Cluster {
+    fn start(arguments: &Arguments) -> anyhow::Result<Cluster> {
+        let setting = format!("limits.memory_bytes={}MiB", arguments.memory);
+        let mut settings = PATIENT.to_vec();
+        if !arguments.without_key {
+            settings.push(&setting);
+        }
+        // The probes of a full reserve of sets would take much of a member's CPU time.
+        settings.push(if arguments.test_build { "sentinel.quota_bytes=64KiB" } else { "sentinel.quota_bytes=1MiB" });
+
+        let first = arguments.older.clone().unwrap_or_else(binary);
+        let groups = if arguments.test_build { None } else { Some(ControlGroups::new(arguments.memory)?) };
+        let wrap =
+            |program: &Path, name| groups.as_ref().map_or(Ok(program.to_owned()), |groups| groups.wrap(program, name));
+        let programs =
+            (wrap(&binary(), "newer")?, arguments.older.as_ref().map(|older| wrap(older, "older")).transpose()?);
+        let mut ensemble = Ensemble::start_all(&first, tempfile::tempdir()?, 3, &settings)?;
+
+        // A member reads its limit at its start.
+        if groups.is_some() {
+            ensemble.use_program(programs.1.as_ref().unwrap_or(&programs.0));
+            NAMES.iter().try_for_each(|name| ensemble.kill(name))?;
+            ensemble.restart_together(&NAMES)?;
+        }
+        Ok(Cluster {
+            ensemble,
+            datasets: Vec::new(),
+            is_test_build: arguments.test_build,
+            peaks: Vec::new(),
+            mebibytes: arguments.memory,
+            programs,
+            _groups: groups,
+        })
+    }
+
+    /// Lets m1 lead with the program under test, which must add no data that the older members could not hold.
+    fn mix(&mut self) -> anyhow::Result<String> {
+        let older = self.programs.1.clone().context("there is no older program")?;
+        self.replace_program("m1", &self.programs.0.clone())?;
+        self.ensemble.use_program(&older);
+        self.ensemble.make_leader("m1")?;
+
+        let Dataset { session, items, .. } = &mut self.datasets[0];
+        let more = Item { number: usize::MAX / 2, version: 0, ..items[0] };
+        ensure!(session.write(&[more])?.is_empty(), "the new leader admits more data than the older members");
+        Ok(String::new())
+    }
+
+    fn go_back(&mut self) -> anyhow::Result<String> {
+        let older = self.programs.1.clone().context("there is no older program")?;
+        NAMES.iter().try_for_each(|name| self.replace_program(name, &older)).map(|()| String::new())
+    }
+
+    fn replace_program(&mut self, name: &str, program: &Path) -> anyhow::Result<()> {
+        self.kill(name)?;
+        self.ensemble.use_program(program);
+        self.ensemble.restart(name)?;
+        self.read_back(name)
+    }
+
     fn measure(&mut self, member: &Member) -> anyhow::Result<()> {
         self.peaks.push((member.name.clone(), peak_mebibytes(member.pid, self.is_test_build)?));
         reset_peak(member.pid)
@@ -140,7 +220,7 @@ impl Cluster {
                     break;
                 }
                 let written = (items.len() * bytes) as u64 >> 20;
-                ensure!(written < MEMORY_MEBIBYTES, "{protocol:?} takes {written} MiB without a refusal");
+                ensure!(written < self.mebibytes, "{protocol:?} takes {written} MiB without a refusal");
             }
             ensure!(!items.is_empty(), "{protocol:?} has no reserve");
             self.datasets.push(Dataset { protocol, session, items });
@@ -176,16 +256,17 @@ impl Cluster {
             }
             Step::Backup => self.backup(leader, follower)?,
             Step::Restart => {
-                let names = ["m1", "m2", "m3"];
-                names.iter().try_for_each(|name| self.kill(name))?;
-                self.ensemble.restart_together(&names)?;
-                names.iter().filter(|name| **name != checked).try_for_each(|name| self.read_back(name))?;
+                NAMES.iter().try_for_each(|name| self.kill(name))?;
+                self.ensemble.restart_together(&NAMES)?;
+                NAMES.iter().filter(|name| **name != checked).try_for_each(|name| self.read_back(name))?;
             }
             Step::CatchUp => self.catch_up(leader, follower)?,
             Step::Join => {
                 checked = "m4";
                 self.while_rewriting(|ensemble| ensemble.add_with_all_protocols(checked))?;
             }
+            Step::Load => self.load(leader)?,
+            Step::Delete => remark = self.delete(leader)?,
         }
         self.read_back(checked).map(|()| remark)
     }
@@ -213,16 +294,45 @@ impl Cluster {
         ensure!(head.ends_with(b"200"), "/snapshot: {}", head.escape_ascii());
         rewrite(&mut self.datasets)?;
         drop(download);
-        self.while_rewriting(|ensemble| {
-            for words in [&["save", "--admin", &leader.admin][..], &["verify"]] {
-                let mut command = std::process::Command::new(binary());
-                let ended = process::run(command.arg("snapshot").args(words).arg(ensemble.data().join("saved")), "")?;
-                ensure!(ended.success, "conclave snapshot {}: {}", words[0], ended.errors);
-            }
-            Ok(())
+        let saved = self.ensemble.data().join("saved").display().to_string();
+        self.while_rewriting(|_| {
+            snapshot_command(&["save", &saved, "--admin", &leader.admin])?;
+            snapshot_command(&["verify", &saved])
         })?;
         let has_copy = |status: &serde_json::Value| status["backup"]["snapshots"].as_u64() > Some(0);
         admin::ask_until(&follower.admin, "a full copy in the continuous backup", has_copy).map(drop)
+    }
+
+    fn load(&mut self, leader: &Member) -> anyhow::Result<()> {
+        let largest =
+            self.datasets.iter().map(|dataset| dataset.protocol).find(|protocol| protocol.rewrites_in_place());
+        let protocol = format!("{:?}", largest.context("etcd has data")?).to_lowercase();
+        let [backup, saved] =
+            ["own-backup", "saved-first"].map(|name| self.ensemble.data().join(name).display().to_string());
+        snapshot_command(&["save", &backup, "--admin", &leader.admin])?;
+        let load =
+            ["load", &backup, "--protocol", &protocol, "--replace", "--clear-first", &saved, "--admin", &leader.admin];
+        snapshot_command(&load)
+    }
+
+    fn delete(&mut self, leader: &Member) -> anyhow::Result<String> {
+        let deleted = block_on(async {
+            let mut client = etcd_client::Client::connect([&leader.etcd], None).await?;
+            Ok(client.delete("", Some(DeleteOptions::new().with_all_keys())).await?.deleted())
+        })?;
+
+        // Fewer keys fit than before, because the other protocols have filled their reserves since.
+        let etcd = self.datasets.iter_mut().find(|dataset| dataset.protocol == Protocol::Etcd);
+        let Dataset { session, items, .. } = etcd.context("etcd has data")?;
+        ensure!(usize::try_from(deleted)? == items.len(), "{deleted} of {} keys were deleted", items.len());
+        let renewed = items.iter().map(|item| Item { number: item.number + items.len(), version: 0, ..*item });
+        let mut taken = Vec::new();
+        for batch in batches(renewed) {
+            taken.extend(session.write(&batch)?);
+        }
+        ensure!(taken.len() >= items.len() / 2, "only {} of {deleted} keys fit again", taken.len());
+        *items = taken;
+        Ok(format!("{deleted} keys deleted, and {} written", items.len()))
     }
 
     fn catch_up(&mut self, leader: &Member, follower: &str) -> anyhow::Result<()> {
@@ -241,6 +351,12 @@ impl Cluster {
             Wait::new("an installed snapshot").until(is_installed)
         })
     }
+}
+
+fn snapshot_command(words: &[&str]) -> anyhow::Result<()> {
+    let ended = std::process::Command::new(binary()).arg("snapshot").args(words).output()?;
+    ensure!(ended.status.success(), "conclave snapshot {}: {}", words[0], String::from_utf8_lossy(&ended.stderr));
+    Ok(())
 }
 
 fn rewrite(datasets: &mut [Dataset]) -> anyhow::Result<()> {

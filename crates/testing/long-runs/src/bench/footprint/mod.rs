@@ -3,11 +3,12 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`changes`], [`side`] | the rows with default settings, and the servers that they compare |
-//! | [`limit`], [`crowd`] | the rows with `limits.memory_bytes`, and their watches and connections |
+//! | [`limit`], [`crowd`], [`control_group`] | the rows with little memory, their watches and connections, and their limit |
 //! | [`session`], [`clients`] | checked writes and reads, and their requests in each protocol |
 
 mod changes;
 mod clients;
+mod control_group;
 mod crowd;
 mod limit;
 mod session;
@@ -44,10 +45,19 @@ struct Arguments {
     /// Steps of the rows `limit-*` after the quota is full; all by default
     #[arg(long, value_delimiter = ',')]
     step: Vec<limit::Step>,
+    /// Memory of each member in the rows `limit-*`, in MiB
+    #[arg(long, default_value_t = 256)]
+    memory: u64,
+    /// The rows `limit-*` do not set `limits.memory_bytes`, so the members find the limit of their control group
+    #[arg(long, conflicts_with = "test_build")]
+    without_key: bool,
+    /// The rows `limit-*` begin with this older program, run their steps with mixed versions, and go back
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["test_build", "without_key"])]
+    older: Option<std::path::PathBuf>,
     /// Number of changes in the rows with default settings, in percent
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
     scale: u16,
-    /// The server is not optimised: its code does not count, its timeouts are long, and Sentinel gets few sets
+    /// The server is not optimised: it gets no control group, its code does not count, its timeouts are long, and Sentinel gets few sets
     #[arg(long)]
     test_build: bool,
     /// Run only the part of the suite `footprint-guards`
