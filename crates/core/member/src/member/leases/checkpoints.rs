@@ -27,8 +27,8 @@ const PAUSE_PER_CHECKPOINT: Duration = Duration::from_nanos(200_000);
 
 /// A lease with this TTL or more is long. Its first checkpoint is due after half of this time.
 const LONG_MILLISECONDS: u64 = 120_000;
-/// Later checkpoints follow after a tenth of the TTL, within these bounds.
-const STEP_MILLISECONDS: (u64, u64) = (15_000, 300_000);
+/// Later checkpoints follow after a tenth of the TTL, but not sooner than this. So a lease gets about ten in its life.
+const SHORTEST_STEP_MILLISECONDS: u64 = 15_000;
 /// A refreshing round writes a checkpoint if the logged time is out of date by this much.
 const REFRESH_STEP_MILLISECONDS: u64 = 500;
 
@@ -182,8 +182,8 @@ impl Round {
         }
 
         // An unconfirmed lease does not age between checkpoints, so it needs them more often.
-        let shortest = if ages.is_unconfirmed(lease) { REFRESH_STEP_MILLISECONDS } else { STEP_MILLISECONDS.0 };
-        Some((lease.ttl_milliseconds / 10).clamp(shortest, STEP_MILLISECONDS.1))
+        let shortest = if ages.is_unconfirmed(lease) { REFRESH_STEP_MILLISECONDS } else { SHORTEST_STEP_MILLISECONDS };
+        Some((lease.ttl_milliseconds / 10).max(shortest))
     }
 }
 
@@ -260,6 +260,19 @@ mod tests {
         next_leader.fill(&bench.state, &ages(Confirmed));
         assert_eq!(next_leader.remaining(LeaseId(1), at(0)).unwrap().ttl_milliseconds, 200_001);
         bench.state.check();
+    }
+
+    #[test]
+    fn a_lease_of_a_day_gets_ten_checkpoints_that_are_never_too_short() {
+        let mut bench = Bench::with([(1, 86_400)]);
+        let mut logged = BTreeSet::new();
+        for second in (60..86_400).step_by(60) {
+            bench.at(second);
+            let left = 86_400 - second;
+            assert!((left..=left + 8_640).contains(&bench.left(1)), "{} s are logged at {second} s", bench.left(1));
+            logged.insert(bench.left(1));
+        }
+        assert!(logged.len() <= 11, "{} checkpoints", logged.len());
     }
 
     #[test]

@@ -26,7 +26,7 @@ const TURN_PART: u64 = 4;
 /// The age from which any log is old, in seconds.
 const OLD_SECONDS: u64 = 600;
 /// The log of a large state is old later, so that a quiet member writes at most this much on average.
-const QUIET_BYTES_PER_SECOND: u64 = 256 << 10;
+const QUIET_BYTES_PER_SECOND: u64 = 4 << 10;
 
 /// The log since the last snapshot, and the state that the next one would hold.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +82,7 @@ mod tests {
             Unsaved { log_bytes, seconds, state_bytes: state * MIB }.is_ripe(&Limits::default())
         };
         assert!(!is_ripe(1, 599, 1) && is_ripe(1, 600, 1));
-        assert!(!is_ripe(1, 4_095, 1_024) && is_ripe(1, 4_096, 1_024));
+        assert!(!is_ripe(1, 86_399, 338) && is_ripe(1, 86_400, 337), "a third of a GiB in a day");
         assert!(!is_ripe(0, u64::MAX, 1), "the last snapshot has the whole state");
     }
 
