@@ -5,7 +5,7 @@ use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
 use std::time::{Duration, Instant};
 
-use admin::client::{Credentials, HttpError, order};
+use admin::client::{Credentials, HttpError, get_json_slow, order};
 use admin::source::Source;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use console::data::{Operation, PATH, Page, Request};
@@ -127,6 +127,16 @@ impl Client {
             }
             std::thread::sleep(PAUSE);
         }
+    }
+
+    /// The number and the bytes of the protocol's old versions, by the member that has answered last. `None`: it names none.
+    pub(super) fn old_versions(&self) -> Option<(u64, u64)> {
+        let source = self.current.as_ref()?;
+        let path = format!("/view/{}", self.request.protocol);
+        let asked = get_json_slow(&source.admin, source.authentication(self.credentials.as_ref()), &path);
+        let view: serde_json::Value = self.runtime.block_on(asked).ok()?;
+        let figure = |name: &str| view["figures"][name].as_u64();
+        Some((figure("old_versions")?, figure("old_versions_bytes")?))
     }
 
     /// The first member that serves the protocol and has a quorum.

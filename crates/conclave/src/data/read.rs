@@ -56,15 +56,27 @@ pub(super) fn sizes(client: &mut Client, depth: usize, json: bool) -> anyhow::Re
     let folders = sizes.largest_first();
     let items: u64 = folders.iter().map(|folder| folder.items).sum();
     let bytes: u64 = folders.iter().map(|folder| folder.bytes).sum();
+    // They are counted for the whole protocol, so a folder has no line for them.
+    let versions = if client.request.name.is_empty() { client.old_versions() } else { None };
     if json {
-        terminal::print_line(&serde_json::json!({ "items": items, "bytes": bytes, "folders": folders }).to_string());
+        let mut report = serde_json::json!({ "items": items, "bytes": bytes, "folders": folders });
+        if let Some((items, bytes)) = versions {
+            report["old_versions"] = serde_json::json!({ "items": items, "bytes": bytes });
+        }
+        terminal::print_line(&report.to_string());
         return Ok(());
     }
 
     let name = |folder: &Size| if folder.name.is_empty() { "(no folder)".to_owned() } else { shown(&folder.name) };
     let rows = folders.iter().map(|folder| [size(folder.bytes), folder.items.to_string(), name(folder)]);
     let total = [size(bytes), items.to_string(), "(total)".to_owned()];
-    terminal::print(&terminal::table(["SIZE", "ITEMS", "PREFIX"], rows.chain([total]), Style::for_output()));
+    let versions =
+        versions.map(|(items, bytes)| [size(bytes), items.to_string(), "(old versions, beside the total)".to_owned()]);
+    terminal::print(&terminal::table(
+        ["SIZE", "ITEMS", "PREFIX"],
+        rows.chain([total]).chain(versions),
+        Style::for_output(),
+    ));
     Ok(())
 }
 

@@ -106,6 +106,15 @@ pub trait Protocol: Send + Sync {
         &[]
     }
 
+    /// The tables in which it keeps old versions of its items. They give way to the live data of all protocols.
+    fn old_version_tables(&self) -> &'static [TableSpec] {
+        &[]
+    }
+
+    /// Deletes old versions, until their tables have at most `kept_bytes` or [`Transaction::is_spent`]. Within
+    /// `floor_bytes`, the most valuable ones go last. It claims no revision, and never panics.
+    fn drop_old_versions(&self, _transaction: &mut Transaction<'_>, _kept_bytes: u64, _floor_bytes: u64) {}
+
     /// Whether its clients read or watch from old revisions. Otherwise it keeps only
     /// [`Limits::short_history_bytes`](crate::Limits::short_history_bytes) of history.
     fn serves_old_revisions(&self) -> bool {

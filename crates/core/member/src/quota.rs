@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use state::{State, TableSpec};
 
-use crate::Limits;
 use crate::release::ONE_COPY_VERSION;
+use crate::{Limits, Protocol};
 
 /// A row's place in its tree, and the head of its allocation.
 const ROW_BYTES: u64 = 96;
@@ -119,6 +119,13 @@ impl Quota {
         }
         let tables = tables.iter().filter(|table| !table.id.is_decision_table());
         tables.map(|table| (state.len(table.id) + state.leased_len(table.id)) as u64).sum::<u64>() * self.row_bytes
+    }
+
+    /// The part of [`Quota::counted_bytes`] that a protocol's [old versions](Protocol::old_version_tables) take.
+    #[must_use]
+    pub fn old_version_bytes(&self, state: &State, protocol: &dyn Protocol) -> u64 {
+        let tables = protocol.old_version_tables();
+        tables.iter().map(|table| state.table_bytes(table.id)).sum::<u64>() + self.row_overhead(state, tables)
     }
 
     /// The bytes by which the data may still grow.

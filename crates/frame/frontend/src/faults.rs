@@ -132,6 +132,14 @@ impl Protocol for Faulty {
         self.0.cache_tables()
     }
 
+    fn old_version_tables(&self) -> &'static [TableSpec] {
+        self.0.old_version_tables()
+    }
+
+    fn drop_old_versions(&self, transaction: &mut Transaction<'_>, kept_bytes: u64, floor_bytes: u64) {
+        self.0.drop_old_versions(transaction, kept_bytes, floor_bytes);
+    }
+
     fn note_restore(&self, transaction: &mut Transaction<'_>) {
         self.0.note_restore(transaction);
     }

@@ -10,7 +10,7 @@ use crate::browser::{LISTENERS_REFUSED, LOCKS_UNSUPPORTED, TOKENS_REFUSED};
 use crate::front_end::HOLDS;
 use crate::serve::{Shared, now_milliseconds};
 use crate::tables::locks::LOCKS;
-use crate::tables::{CONFIGS, NAMESPACES};
+use crate::tables::{CONFIGS, HISTORY, NAMESPACES};
 
 impl ProtocolView for Shared {
     fn summary(&self) -> Summary {
@@ -30,6 +30,8 @@ impl ProtocolView for Shared {
             .figure("services", counts.services)
             .figure("instances", counts.instances)
             .figure("locks", view.len(LOCKS))
+            .figure("old_versions", view.len(HISTORY))
+            .figure("old_versions_bytes", crate::prepare::history::bytes(&view))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(self.configs.refused_listeners.report(now_milliseconds(), LISTENERS_REFUSED.warning()))
             .problem(tokens)

@@ -110,7 +110,7 @@ async fn replace(run: &Run, key: &ConfigKey, present: Option<Config>, found: Opt
     if present.as_ref().map(compared) == found.as_ref().map(compared) {
         return Ok(());
     }
-    let retention = retention(&run.shared);
+    let retention = retention(&run.shared.settings.config);
     let max_variants = run.shared.settings.config.max_variants as u64;
     let (cas_md5, variant) = present.map(|present| (present.md5, present.variant)).unwrap_or_default();
     let change = if let Some(config) = found {
@@ -139,7 +139,7 @@ async fn copy_history(run: &Run, key: &ConfigKey) -> Result<(), Failure> {
     for listed in keep_refusal(&mut ignored, "", versions)?.unwrap_or_default().into_iter().rev().skip(present) {
         let found = keep_refusal(&mut ignored, "", run.patient.version(key, &listed.id).await)?.flatten();
         if let Some(version) = found.and_then(|found| convert::version(key, found, settings)) {
-            let add = AddVersion { key: key.encode(), version, retention: retention(&run.shared) };
+            let add = AddVersion { key: key.encode(), version, retention: retention(&run.shared.settings.config) };
             keep_refusal(&mut ignored, "", run.change(Change::AddVersion(Box::new(add))).await)?;
         }
     }

@@ -71,6 +71,8 @@ frontend::labels! {
         namespace_name: "Namespace", "命名空间";
         namespaces: "Namespaces", "命名空间数";
         offline_instances: "Offline instances", "已下线实例数";
+        old_versions: "Old versions", "历史版本数";
+        old_versions_bytes: "Size of old versions", "历史版本大小";
         online: "Online", "已上线";
         other_modified_unix_milliseconds: "Changed in the other", "另一方修改时间";
         owner: "Owner", "持有者";

@@ -11,7 +11,7 @@ use super::convert::{self, Findings, WriteLimits};
 use crate::command::{Kind, Outcome, Policy, Publish, Retention, Verdict, Write};
 use crate::prepare::Nacos;
 use crate::prepare::moving::{AddVersion, Change, PutAccount};
-use crate::serve::config::retention_within;
+use crate::serve::config::retention;
 use crate::settings::Settings;
 use crate::tables::accounts;
 use crate::tables::configs::{Config, ConfigKey, Variant};
@@ -126,7 +126,7 @@ impl Rows {
     }
 
     fn retention(&self) -> Retention {
-        retention_within(&self.settings.config, u64::MAX)
+        retention(&self.settings.config)
     }
 
     fn decide(&mut self, subject: &str, kind: Kind) {

@@ -1,19 +1,22 @@
 //! The history of configurations: adds a version for each change, and deletes versions beyond the limits. Knows no variant's rules.
 
+use std::collections::VecDeque;
 use std::ops::Bound;
 
-use node::Limits;
 use prost::Message as _;
 use state::{LeaseId, State, Transaction};
 
 use crate::command::Retention;
 use crate::tables::configs::{Author, Config, Version, version_key};
-use crate::tables::{COUNTERS, HISTORY, HISTORY_ORDER, PROTOCOL, SPECS};
+use crate::tables::{COUNTERS, HISTORY, HISTORY_ORDER};
 
 const LAST_ID: &[u8] = b"id";
 
 /// The most versions that one change deletes for their number or age. It adds only one, so the history shrinks to its limits.
 const DELETIONS: usize = 8;
+
+/// The most versions of deleted configurations that [`give_way`] passes over. Each call reads them again.
+const SPARED_MAX: usize = 128;
 
 /// An ID that no configuration and no version has had.
 pub(super) fn next_id(transaction: &mut Transaction<'_>) -> u64 {
@@ -59,32 +62,56 @@ pub(super) fn insert(transaction: &mut Transaction<'_>, key: &[u8], version: Ver
 }
 
 /// The size of the history, as the quota counts it.
-pub(super) fn bytes(state: &State) -> u64 {
+pub(crate) fn bytes(state: &State) -> u64 {
     state.table_bytes(HISTORY) + state.table_bytes(HISTORY_ORDER)
 }
 
-/// Half of the quota that all other data leaves. The history gives way to that data, so a removal frees space when it is scarce.
-pub(crate) fn room(state: &State, limits: &Limits) -> u64 {
-    let quota = node::Quota::of(limits);
-    let history = bytes(state);
-    let own = node::bytes_used(state, PROTOCOL, &SPECS) - history;
-    let all = quota.counted_bytes(state).saturating_sub(history);
-    let in_reserve = quota.reserve_bytes.saturating_sub(own + quota.row_overhead(state, &SPECS));
-    let in_shared = quota.hard_bytes.saturating_sub(all).max(in_reserve);
-    limits.quota_bytes_of(PROTOCOL).map_or(in_shared, |quota| in_shared.min(quota.saturating_sub(own))) / 2
+/// Deletes the oldest versions for other data, until the history has at most `kept_bytes` or the step is spent. The last deletions go
+/// last, as far as they fit into `floor_bytes`: each is the only copy of its configuration.
+pub(super) fn give_way(transaction: &mut Transaction<'_>, kept_bytes: u64, floor_bytes: u64) {
+    let mut spared = VecDeque::new();
+    let mut spared_bytes = 0;
+    let mut has_deleted = false;
+    // Reading the spared versions may spend a step, so one deletion is always allowed.
+    while bytes(transaction.state()) > kept_bytes && !(has_deleted && transaction.is_spent()) {
+        let next = nth_oldest(transaction.state(), spared.len());
+        let key = match next {
+            Some((_, key)) if spared.len() <= SPARED_MAX && spared_bytes <= floor_bytes => {
+                let row = transaction.state().get(HISTORY, &key);
+                let version = row.and_then(|row| Version::decode(row.value()).ok());
+                if let Some(deletion) = version.filter(|version| version.operation == "D") {
+                    let size = deletion.encoded_len() as u64;
+                    // A deletion that is larger than the floor must not displace those that fit.
+                    if size <= floor_bytes {
+                        spared_bytes += size;
+                        spared.push_back((key, size));
+                        continue;
+                    }
+                }
+                key
+            }
+            _ => {
+                let Some((key, size)) = spared.pop_front() else { return };
+                spared_bytes -= size;
+                key
+            }
+        };
+        delete(transaction, &key);
+        has_deleted = true;
+    }
 }
 
 /// Deletes the oldest versions of any configuration, until the history has at most `most` bytes.
 fn shrink(transaction: &mut Transaction<'_>, most: u64) {
     while bytes(transaction.state()) > most {
-        let Some((_, key)) = oldest(transaction.state()) else { return };
+        let Some((_, key)) = nth_oldest(transaction.state(), 0) else { return };
         delete(transaction, &key);
     }
 }
 
-/// The time and the key of the oldest version of all.
-fn oldest(state: &State) -> Option<(u64, Vec<u8>)> {
-    let (_, row) = state.nth(HISTORY_ORDER, 0)?;
+/// The time and the key of the version that has this many older ones, of any configuration.
+fn nth_oldest(state: &State, older: usize) -> Option<(u64, Vec<u8>)> {
+    let (_, row) = state.nth(HISTORY_ORDER, older)?;
     row.value().split_first_chunk::<8>().map(|(time, key)| (u64::from_be_bytes(*time), key.to_vec()))
 }
 
@@ -102,7 +129,9 @@ fn delete_surplus(transaction: &mut Transaction<'_>, key: &[u8], newest: &[u8], 
 /// Deletes versions of any configuration that are older than this time.
 fn delete_older(transaction: &mut Transaction<'_>, time_milliseconds: u64) {
     for _ in 0..DELETIONS {
-        let Some((_, key)) = oldest(transaction.state()).filter(|(time, _)| *time < time_milliseconds) else { return };
+        let Some((_, key)) = nth_oldest(transaction.state(), 0).filter(|(time, _)| *time < time_milliseconds) else {
+            return;
+        };
         delete(transaction, &key);
     }
 }

@@ -16,7 +16,7 @@ use prost::Message as _;
 use state::{LeaseId, TableSpec, Transaction};
 
 use crate::command::{Command, Kind, Outcome, Verdict};
-use crate::tables::{PROTOCOL, SPECS};
+use crate::tables::{HISTORY_SPECS, PROTOCOL, SPECS};
 
 /// The decisions.
 pub(crate) struct Nacos;
@@ -28,6 +28,14 @@ impl Protocol for Nacos {
 
     fn tables(&self) -> &'static [TableSpec] {
         &SPECS
+    }
+
+    fn old_version_tables(&self) -> &'static [TableSpec] {
+        &HISTORY_SPECS
+    }
+
+    fn drop_old_versions(&self, transaction: &mut Transaction<'_>, kept_bytes: u64, floor_bytes: u64) {
+        history::give_way(transaction, kept_bytes, floor_bytes);
     }
 
     fn lease_renewal(&self) -> LeaseRenewal {

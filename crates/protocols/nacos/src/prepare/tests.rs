@@ -1,6 +1,6 @@
 //! Tests of the decisions about configurations, their history and namespaces, on a state without a member.
 
-use node::{Context, Limits, NodeId, Protocol as _};
+use node::{Context, NodeId, Protocol as _};
 use prost::Message as _;
 use state::State;
 
@@ -144,13 +144,25 @@ fn a_large_version_displaces_enough_of_the_oldest_small_ones() {
 }
 
 #[test]
-fn a_removal_frees_space_when_the_quota_is_full() {
+fn the_last_deletions_give_way_last() {
     let mut state = State::new(&SPECS);
-    decide(&mut state, publish(formal("a", &"x".repeat(2000))));
-    let limits = Limits { quota_hard_bytes: state.bytes(), ..Limits::default() };
-    let retention = Retention { bytes: super::history::room(&state, &limits), ..RETENTION };
-    decide(&mut state, Kind::Remove(Remove { keys: vec![key("a").encode()], retention, ..Remove::default() }));
-    assert!(state.bytes() + 2000 <= limits.quota_hard_bytes, "{} of {}", state.bytes(), limits.quota_hard_bytes);
+    for (data_id, size) in [("early", 600), ("last", 600), ("huge", 1500)] {
+        decide(&mut state, publish(formal(data_id, &"x".repeat(size))));
+        let keys = vec![key(data_id).encode()];
+        decide(&mut state, Kind::Remove(Remove { keys, retention: RETENTION, ..Remove::default() }));
+    }
+    for number in 0..5 {
+        decide(&mut state, publish(formal(&format!("later{number}"), &"x".repeat(500))));
+    }
+
+    for (kept_bytes, expected) in [(1600, [0, 1, 0, 0, 1]), (1000, [0, 1, 0, 0, 0]), (0, [0; 5])] {
+        let mut transaction = state.begin(0);
+        Nacos.drop_old_versions(&mut transaction, kept_bytes, 1000);
+        transaction.finish();
+        let versions = ["early", "last", "huge", "later3", "later4"].map(|data_id| history(&state, data_id).len());
+        assert_eq!(versions, expected, "within {kept_bytes} bytes");
+        assert_eq!(state.len(HISTORY), state.len(HISTORY_ORDER));
+    }
 }
 
 #[test]

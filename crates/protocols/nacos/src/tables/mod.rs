@@ -32,13 +32,18 @@ pub(crate) const NAMESPACES: TableId = TableId(0xc6);
 /// The last ID that a configuration or a version got, in eight bytes. Also the rows of the [`bridge`].
 pub(crate) const COUNTERS: TableId = TableId(0xc7);
 
+pub(crate) const HISTORY_SPECS: [TableSpec; 2] = [
+    TableSpec { id: HISTORY, name: "nacos_history", history: History::Unversioned },
+    TableSpec { id: HISTORY_ORDER, name: "nacos_history_order", history: History::Unversioned },
+];
+
 pub(crate) const SPECS: [TableSpec; 10] = [
     TableSpec { id: CONFIGS, name: "nacos_configs", history: History::Unversioned },
     TableSpec { id: VARIANTS, name: "nacos_variants", history: History::Unversioned },
     TableSpec { id: CHECKSUMS, name: "nacos_checksums", history: History::EventsOnly },
     TableSpec { id: IDS, name: "nacos_config_ids", history: History::Unversioned },
-    TableSpec { id: HISTORY, name: "nacos_history", history: History::Unversioned },
-    TableSpec { id: HISTORY_ORDER, name: "nacos_history_order", history: History::Unversioned },
+    HISTORY_SPECS[0],
+    HISTORY_SPECS[1],
     TableSpec { id: NAMESPACES, name: "nacos_namespaces", history: History::Unversioned },
     TableSpec { id: COUNTERS, name: "nacos_counters", history: History::Unversioned },
     accounts::SPEC,

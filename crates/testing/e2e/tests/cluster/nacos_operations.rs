@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use conclave_e2e::ensemble::{Ensemble, Member};
+use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::nacos::grpc::Connection;
 use conclave_e2e::nacos::http::Client;
 use serde_json::{Value, json};
@@ -95,4 +96,44 @@ async fn why_has_the_listeners_of_all_members_also_without_a_quorum() {
     ensemble.kill("m2").unwrap();
     ensemble.kill("m3").unwrap();
     wait_for_words("why", why, &[&current, "may be outdated", "On member m3: the clients are unknown"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_versions_give_way_to_other_protocols_and_the_last_deletion_stays() {
+    let ensemble = Ensemble::start_with(1, &["quota.soft_bytes=3MiB", "quota.hard_bytes=4MiB"]).unwrap();
+    let member = &ensemble.members()[0];
+    let config = |name: &str| format!("/v1/cs/configs?group=G&dataId={name}");
+    let nacos = Client::when_up(&member.nacos).unwrap();
+    let publish = |name: &str, round: usize| nacos.call("POST", &format!("{}&content={round:020000}", config(name)));
+    ask(member, "POST", &format!("{}&content=precious", config("deleted")));
+    ask(member, "DELETE", &config("deleted"));
+    for round in 0..100 {
+        publish(&format!("app{}", round % 20), round).unwrap();
+    }
+    let versions = || {
+        let sizes = well(&["data", "du", "nacos", "--json", "--admin", &member.admin]);
+        serde_json::from_str::<Value>(&sizes).unwrap()["old_versions"]["bytes"].as_u64()
+    };
+    let before = versions();
+
+    // The configurations take 0.4 MB, and their versions 2 MB.
+    fill(&member.etcd, Fill { keys: 3500, value: 1000 }).await.unwrap();
+    assert!(before > Some(2_000_000), "{before:?}");
+    wait_until("the floor", || {
+        anyhow::ensure!(versions().is_some_and(|bytes| bytes <= 64 << 10), "the versions take {:?} bytes", versions());
+        Ok(())
+    });
+    assert_eq!(
+        read(member, "/v1/cs/history?search=accurate&group=G&dataId=deleted")["pageItems"][0]["opType"]
+            .as_str()
+            .map(str::trim),
+        Some("D")
+    );
+    assert!(conclave(&["status", "--admin", &member.admin]).output.contains("old versions bytes"));
+
+    // At a full quota, a configuration can still be replaced and removed, although that adds a version.
+    let refusal = (0..100).find_map(|number| publish(&format!("more{number}"), 0).err()).unwrap();
+    assert!(refusal.to_string().contains("507"), "{refusal}");
+    (0..5).for_each(|round| drop(publish("app0", round).unwrap()));
+    nacos.call("DELETE", &config("app0")).unwrap();
 }

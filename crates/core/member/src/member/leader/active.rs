@@ -15,6 +15,7 @@ use super::context::DecisionContext;
 use super::decision::Decider;
 use super::entry_times::EntryTimes;
 use super::history::{HistoryBound, deletion_room};
+use super::old_versions::give_way;
 use super::pipeline::{Pipeline, Tail};
 use super::quota::is_near;
 use super::replies::BarrierRequest;
@@ -152,6 +153,7 @@ impl LeaderState {
         self.expire(context);
         self.checkpoint(context);
         self.history.bound_history(&mut self.decider, &self.background, context, disk_bytes);
+        give_way(&mut self.decider, &self.background, context);
     }
 
     /// See [`HistoryBound::is_short`].

@@ -35,6 +35,7 @@ pub(super) mod context;
 mod decision;
 mod entry_times;
 mod history;
+mod old_versions;
 mod pacing;
 mod pairing;
 mod pipeline;

@@ -5,6 +5,7 @@ use raft::Index;
 use state::{Delta, Edit, State};
 
 use super::context::DecisionContext;
+use super::old_versions::fits_without_them;
 use super::quota::{OverQuota, admit, admit_on_low_space};
 use crate::Protocol;
 use crate::member::common::request::{Requester, Response};
@@ -85,7 +86,9 @@ pub(super) fn find_refusal(
     after: &State,
     delta: Option<&Bytes>,
 ) -> Option<Growth> {
-    if let Err(refusal) = admit(context, protocol, before, after, delta) {
+    if let Err(refusal) = admit(context, protocol, before, after, delta)
+        && !fits_without_them(context, before, after)
+    {
         return Some(Growth::OverQuota(refusal));
     }
     let puts = || {

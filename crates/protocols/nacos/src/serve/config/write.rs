@@ -12,7 +12,6 @@ use crate::auth::Action;
 use crate::bridge::forward;
 use crate::command::{Kind, Outcome, Publish, Remove, Retention, Verdict, Write};
 use crate::error::Error;
-use crate::prepare::history;
 use crate::serve::{Caller, Shared};
 use crate::tables::configs::{Author, md5_of};
 use crate::tables::{CONFIGS, NAMESPACES};
@@ -228,7 +227,8 @@ fn checked(shared: &Shared, caller: &Caller, publication: Publication) -> Result
 
 async fn write_all(shared: &Shared, caller: &Caller, writes: Vec<Write>, policy: Policy) -> Result<Outcome, Error> {
     let max_variants = shared.settings.config.max_variants as u64;
-    let publish = Publish { writes, policy: policy.into(), retention: retention(shared), max_variants };
+    let publish =
+        Publish { writes, policy: policy.into(), retention: retention(&shared.settings.config), max_variants };
     let outcome = store(shared, caller, Kind::Publish(publish)).await?;
     match outcome.verdict() {
         // Applications look for this text, because gRPC has no code for a conflict.
@@ -277,7 +277,7 @@ async fn remove_all(
         keys: keys.iter().map(ConfigKey::encode).collect(),
         variant: variant.name(),
         author: author(caller, String::new()),
-        retention: retention(shared),
+        retention: retention(&shared.settings.config),
         cas_md5,
     };
     if store(shared, caller, Kind::Remove(remove)).await?.verdict() == Verdict::Changed {
@@ -307,16 +307,11 @@ fn author(caller: &Caller, source_user: String) -> Author {
     Author { user: caller.user.clone().unwrap_or(source_user), address: caller.address.to_canonical().to_string() }
 }
 
-pub(crate) fn retention(shared: &Shared) -> Retention {
-    retention_within(&shared.settings.config, history::room(&shared.member.view(), shared.member.limits()))
-}
-
-/// The limits of a history that has at most `room` bytes.
-pub(crate) fn retention_within(settings: &ConfigSettings, room: u64) -> Retention {
+pub(crate) fn retention(settings: &ConfigSettings) -> Retention {
     Retention {
         milliseconds: settings.history_days as u64 * DAY_MILLISECONDS,
         versions: settings.history_versions as u64,
-        bytes: settings.history_bytes.min(room),
+        bytes: settings.history_bytes,
     }
 }
 
