@@ -42,6 +42,12 @@ impl Chain {
         self.sequence
     }
 
+    /// Takes the next block apart, which another chain has verified.
+    pub(super) fn trust_next<'b>(&mut self, block: &'b [u8]) -> VerifiedBlock<'b> {
+        self.sequence += 1;
+        VerifiedBlock { kind: block[0], payload: &block[HEADER_BYTES..block.len() - CHECKSUM_BYTES] }
+    }
+
     /// Verifies the next block's length, checksum and sequence number.
     pub(super) fn verify_next<'b>(&mut self, block: &'b [u8]) -> Result<VerifiedBlock<'b>, Corrupt> {
         let sequence = self.sequence;

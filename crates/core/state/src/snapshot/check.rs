@@ -5,11 +5,29 @@
 //! encoding it. The retained changes (the *feed*) are covered only by the checksums.
 
 use super::chain::{Chain, VerifiedBlock};
-use super::parts::{Begin, End, read_leases, read_rows, require};
+use super::parts::{Begin, End, history_code, read_leases, read_rows, require};
 use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
 use crate::codec::Input;
 use crate::hash::{KeyHash, RunningHash};
-use crate::table::TableId;
+use crate::lease::LEASE_BYTES;
+use crate::state::State;
+use crate::table::{TableId, TableSpec};
+
+/// A reader of each table ID, key and [encoded](crate::Row::encoded) row.
+pub type Visit<'a> = &'a mut dyn FnMut(TableId, &[u8], &[u8]);
+
+/// The figures of a snapshot, as its [`State`] would give them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outline {
+    /// The revision.
+    pub revision: u64,
+    /// The highest compacted revision.
+    pub compacted: u64,
+    /// Bytes of the live keys, rows and leases.
+    pub bytes: u64,
+    /// The running hash.
+    pub hash: u128,
+}
 
 /// The rows of a table in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,11 +64,24 @@ impl Check {
         &self.sizes
     }
 
+    /// The running hash of the rows and leases so far.
+    pub(super) fn running_hash(&self) -> RunningHash {
+        self.hash
+    }
+
     /// Verifies the next block. `block` must be exactly one block.
     ///
     /// # Errors
     /// If the block is damaged or out of order.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
+        self.push_visiting(block, &mut |_, _, _| {})
+    }
+
+    /// The same, and shows the block's live rows to `visit`.
+    ///
+    /// # Errors
+    /// As [`Check::push`].
+    pub fn push_visiting(&mut self, block: &[u8], visit: Visit<'_>) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
         let VerifiedBlock { kind, payload } = self.chain.verify_next(block)?;
         let in_order = (BEGIN..=END).contains(&kind) && kind >= self.section && self.section != END;
@@ -58,7 +89,7 @@ impl Check {
             return Err(Corrupt::Kind { sequence, kind });
         }
         self.section = kind;
-        self.read(kind, &mut Input::new(payload)).map_err(|error| error.of_block(sequence))
+        self.read(kind, &mut Input::new(payload), visit).map_err(|error| error.of_block(sequence))
     }
 
     /// Completes the check after the last block.
@@ -75,10 +106,38 @@ impl Check {
         if restored == written { Ok(()) } else { Err(Corrupt::Hash { written, restored }) }
     }
 
-    fn read(&mut self, kind: u8, input: &mut Input<'_>) -> Result<(), BlockError> {
+    /// [`Check::finish`] for a reader that has these tables.
+    ///
+    /// # Errors
+    /// Also if the snapshot has another table.
+    pub fn outline(&self, specs: &[TableSpec]) -> Result<Outline, Corrupt> {
+        self.finish()?;
+        // A state also has the decision tables, which no protocol declares.
+        let empty = State::new(specs);
+        for table in &self.begin.tables {
+            if !empty
+                .catalog()
+                .specs()
+                .iter()
+                .any(|spec| spec.id == table.id && history_code(spec.history) == table.history)
+            {
+                return Err(Corrupt::Table(table.id));
+            }
+        }
+
+        let counted = self.sizes.iter().filter(|size| !size.id.is_decision_table());
+        Ok(Outline {
+            revision: self.begin.revision,
+            compacted: self.begin.own_points.iter().map(|(_, point)| *point).fold(self.begin.compacted, u64::max),
+            bytes: counted.map(|size| size.bytes).sum::<u64>() + self.leases * LEASE_BYTES,
+            hash: self.written_hash,
+        })
+    }
+
+    fn read(&mut self, kind: u8, input: &mut Input<'_>, visit: Visit<'_>) -> Result<(), BlockError> {
         match kind {
             BEGIN => self.begin = Begin::read(input)?,
-            ROWS => self.rows(input)?,
+            ROWS => self.rows(input, visit)?,
             LEASES => read_leases(input, |id, lease| {
                 self.hash.add_lease(id, &lease);
                 self.leases += 1;
@@ -95,7 +154,7 @@ impl Check {
         Ok(())
     }
 
-    fn rows(&mut self, input: &mut Input<'_>) -> Result<(), BlockError> {
+    fn rows(&mut self, input: &mut Input<'_>, visit: Visit<'_>) -> Result<(), BlockError> {
         let id = TableId(input.byte()?);
         let table = self.begin.tables.iter_mut().find(|table| table.id == id);
         let table = table.ok_or(BlockError::Inconsistent("it has rows of a table it did not announce"))?;
@@ -111,6 +170,7 @@ impl Check {
             table.rows =
                 table.rows.checked_sub(1).ok_or(BlockError::Inconsistent("it has more rows than it announced"))?;
             self.hash.add_encoded(KeyHash::new(id, key), row);
+            visit(id, key, row);
             Ok(())
         })
     }

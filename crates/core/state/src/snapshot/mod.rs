@@ -49,8 +49,8 @@ use crate::state::State;
 use crate::table::{TableId, TableSpec};
 
 pub use builder::{SnapshotBuilder, SnapshotSummary};
-pub use check::{Check, TableSize};
-pub use reader::Restore;
+pub use check::{Check, Outline, TableSize, Visit};
+pub use reader::{CheckedRestore, Restore};
 pub use writer::Blocks;
 
 /// The length of a block's header, which holds the block's length.

@@ -4,6 +4,7 @@
 //! with the bytes read, never with a count that the snapshot declares.
 
 use super::chain::{Chain, VerifiedBlock};
+use super::check::Check;
 use super::feed::FeedReader;
 use super::parts::{Begin, End, TableHeader, history_code, read_leases, read_rows, require};
 use super::{BEGIN, BlockError, Corrupt, END, FEED, LEASES, ROWS};
@@ -25,6 +26,35 @@ pub struct Restore {
     feed: FeedReader,
     /// The state's hash according to the last block. The restored rows must give the same hash.
     written_hash: u128,
+    /// A [`Check`] computes the checksums and the running hash instead.
+    is_checked: bool,
+}
+
+/// A [`Restore`] for blocks that have passed a [`Check`], so that two threads can share the work.
+pub struct CheckedRestore(Restore);
+
+impl CheckedRestore {
+    /// As [`Restore::new`].
+    pub fn new(specs: &[TableSpec]) -> CheckedRestore {
+        CheckedRestore(Restore { is_checked: true, ..Restore::new(specs) })
+    }
+
+    /// Reads the next block that [`Check::push`] has accepted.
+    ///
+    /// # Errors
+    /// If the block contradicts earlier blocks.
+    pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
+        self.0.push(block)
+    }
+
+    /// Returns the restored state. `check` has seen the same blocks.
+    ///
+    /// # Errors
+    /// As [`Restore::finish`].
+    pub fn finish(mut self, check: &Check) -> Result<State, Corrupt> {
+        self.0.state.restore_hash(check.running_hash());
+        self.0.finish()
+    }
 }
 
 impl Restore {
@@ -42,6 +72,7 @@ impl Restore {
             last_lease: None,
             feed: FeedReader::default(),
             written_hash: 0,
+            is_checked: false,
         }
     }
 
@@ -51,7 +82,8 @@ impl Restore {
     /// If the block is damaged or out of order, or contradicts earlier blocks. The restore cannot continue then.
     pub fn push(&mut self, block: &[u8]) -> Result<(), Corrupt> {
         let sequence = self.chain.sequence();
-        let VerifiedBlock { kind, payload } = self.chain.verify_next(block)?;
+        let VerifiedBlock { kind, payload } =
+            if self.is_checked { self.chain.trust_next(block) } else { self.chain.verify_next(block)? };
         self.enter(sequence, kind)?;
         let mut input = Input::new(payload);
         let read = match kind {
@@ -127,6 +159,9 @@ impl Restore {
 
     fn load(&mut self, key: &[u8], row: Row) -> Result<(), BlockError> {
         let loading = self.loading.as_mut().expect("a table is open while its rows are read");
+        if !self.is_checked {
+            self.state.hash_restored_row(loading, key, &row);
+        }
         self.state.restore_row(loading, key, row).map_err(|_| BlockError::Inconsistent("its keys are not in order"))
     }
 

@@ -2,7 +2,7 @@
 //! methods.
 
 use super::State;
-use crate::hash::KeyHash;
+use crate::hash::{KeyHash, RunningHash};
 use crate::history::Restored;
 use crate::lease::LeaseId;
 use crate::row::Row;
@@ -49,10 +49,18 @@ impl State {
         Ok(())
     }
 
-    /// Adds a row to the loader, the running hash, the byte count and the lease index. An error makes the state
-    /// unusable.
+    /// Adds a row of the loader's table to the running hash.
+    pub(crate) fn hash_restored_row(&mut self, loader: &TableLoader, key: &[u8], row: &Row) {
+        self.hash.add_row(KeyHash::new(loader.table, key), row);
+    }
+
+    /// Sets the running hash of all rows and leases, in place of [`State::hash_restored_row`].
+    pub(crate) fn restore_hash(&mut self, hash: RunningHash) {
+        self.hash = hash;
+    }
+
+    /// Adds a row to the loader, the byte count and the lease index. An error makes the state unusable.
     pub(crate) fn restore_row(&mut self, loader: &mut TableLoader, key: &[u8], row: Row) -> Result<(), OutOfOrder> {
-        self.hash.add_row(KeyHash::new(loader.table, key), &row);
         loader.bytes += weight(key, &row);
         let lease = row.lease();
         loader.rows.push(key, row)?;

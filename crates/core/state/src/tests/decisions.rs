@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::DecisionQueue::{self, Notable, Routine};
+use crate::snapshot::{Check, Corrupt, Outline};
 use crate::{Branch, History, LeaseId, State, TableId, TableSpec};
 
 const OWN: TableId = TableId(0x10);
@@ -35,6 +36,23 @@ fn a_record_is_replicated_without_a_revision_an_event_or_bytes_of_the_quota() {
         assert!(state.decision_bytes() > 0);
         state.check();
     }
+}
+
+#[test]
+fn a_check_knows_the_records_and_gives_the_figures_of_the_state() {
+    let mut state = State::new(&SPECS);
+    append(&mut state, OWN, Notable, 1, 10);
+    let mut transaction = state.begin(7);
+    transaction.grant(LeaseId(1), 1000, 1);
+    transaction.put(OTHER, b"key", b"value", LeaseId(1));
+    transaction.compact_tables(OTHER, 2).unwrap();
+    transaction.finish();
+
+    let mut check = Check::default();
+    state.snapshot().for_each(|block| check.push(&block).unwrap());
+    let outline = Outline { revision: 2, compacted: state.compacted(), bytes: state.bytes(), hash: state.hash() };
+    assert_eq!(check.outline(&SPECS), Ok(outline));
+    assert_eq!(check.outline(&SPECS[..1]), Err(Corrupt::Table(OTHER)));
 }
 
 #[test]

@@ -15,6 +15,9 @@
 //! 3. If the log is damaged, or begins after that snapshot, rebuild it from its intact records (see [`log_repair`]).
 //! 4. Replay (*fold*) the records into Raft's initial state. The running member applies the entries later.
 //!
+//! A real member reads its log and its newest snapshot at the same time, on different threads. That changes no file of
+//! the snapshots.
+//!
 //! # Example
 //!
 //! The snapshot covers entry 50, the log ends at 100, and the record of entry 70 is damaged. The new log gets entries
@@ -26,10 +29,12 @@ pub(super) mod error;
 pub(super) mod folder_lock;
 pub(super) mod log_repair;
 
+use std::fs::File;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
+use std::thread;
 
 use log::identity::{Identity, IdentityError, LogRefused, open_log, read_identity};
 use log::{Folder, Log, OpenError, Place, Record, Sequence, Storage};
@@ -44,7 +49,8 @@ use crate::shell::data_folder::{LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfin
 use crate::shell::log::layout::Layout;
 use crate::shell::log::writer::LogWriter;
 use crate::shell::peers::identity::PeerIdentities;
-use crate::shell::snapshots::folder::{Snapshots, needs_log, room_for_next};
+use crate::shell::snapshots::ahead;
+use crate::shell::snapshots::folder::{Snapshots, complete, needs_log, room_for_next};
 use crate::{Batch, LogReplay, Options, Protocol};
 use member::wire::GROUP;
 use member::{DurableMark, Logged, decode_logged};
@@ -94,8 +100,12 @@ pub(super) fn recover(
 ) -> Result<Recovery<Folder>, RecoveryError> {
     check_founded(&options.data)?;
     let log = Folder::open(&options.data.join(LOG_FOLDER))?;
-    let snapshots = once_unlocked(|| Folder::open(&options.data.join(SNAPSHOT_FOLDER)))?;
-    recover_from(log, snapshots, options, name, protocols, salt)
+    let folder = options.data.join(SNAPSHOT_FOLDER);
+    let mut snapshots = once_unlocked(|| Folder::open(&folder))?;
+    // After any error, the usual way reads the snapshots again, and reports it.
+    let newest = complete(&mut snapshots).unwrap_or_default().pop();
+    let newest = newest.and_then(|name| File::open(folder.join(name)).ok());
+    recover_with(log, snapshots, newest, options, name, protocols, salt)
 }
 
 /// Recovers a member from the storages of its log and snapshots. `options.data` is used only in error messages.
@@ -106,8 +116,21 @@ pub(super) fn recover(
 /// # Errors
 /// See [`RecoveryError`].
 pub fn recover_from<S: Storage>(
+    log: S,
+    snapshots: S,
+    options: &Options,
+    name: &str,
+    protocols: &[Arc<dyn Protocol>],
+    salt: u32,
+) -> Result<Recovery<S>, RecoveryError> {
+    recover_with(log, snapshots, None, options, name, protocols, salt)
+}
+
+/// [`recover_from`], which starts threads if it gets the file of the newest snapshot.
+fn recover_with<S: Storage>(
     mut log: S,
     mut snapshots: S,
+    newest_file: Option<File>,
     options: &Options,
     name: &str,
     protocols: &[Arc<dyn Protocol>],
@@ -118,18 +141,26 @@ pub fn recover_from<S: Storage>(
     let mut start = Start::new(&folder, options, name, salt);
     start.log_options.keep_free = room_for_next(&mut snapshots);
     start.check_log_exists(Some(&mut log), &mut snapshots)?;
-    let opened = start.open(log);
-    if let Err(LogRefused { error, storage: None }) = opened {
+
+    let fold = |(log, report): log::Opened<S>| (start.fold(log), report);
+    let read_log = || start.open(log).map(fold);
+    let (read, loaded) = match newest_file {
+        Some(file) => beside(read_log, || ahead::load(file, &specs).ok()),
+        None => (read_log(), None),
+    };
+    if let Err(LogRefused { error, storage: None }) = read {
         return Err(start.refused(error));
     }
-    let (mut snapshots, newest, mut findings) = open_snapshots(snapshots, &options.data.join(SNAPSHOT_FOLDER), &specs)?;
+
+    let snapshot_folder = options.data.join(SNAPSHOT_FOLDER);
+    let (mut snapshots, newest, mut findings) = open_snapshots(snapshots, &snapshot_folder, &specs, loaded)?;
     let mut damage = None;
-    let opened = match opened {
-        Ok(opened) => opened,
-        Err(refused) => start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?,
+    let (folded, report) = match read {
+        Ok(read) => read,
+        Err(refused) => fold(start.replace_damaged_log(refused, &snapshots, &newest, &mut damage)?),
     };
-    log_findings(&opened.1, &mut findings);
-    let folded = start.fold_or_replace_log(opened.0, &snapshots, &newest, &mut damage)?;
+    log_findings(&report, &mut findings);
+    let folded = start.keep_or_replace_log(folded?, &snapshots, &newest, &mut damage)?;
     let (mut consensus, layout, log) = start.append_intact_entries(folded)?;
     check_history(&options.data, newest.as_ref().map(|(meta, _)| meta), consensus.committed)?;
     findings.extend(damage.map(|description| log_repair::report(&description, &consensus)));
@@ -145,6 +176,15 @@ pub fn recover_from<S: Storage>(
     let mut writer = LogWriter::new(log, layout, options.limits.segment_bytes);
     writer.remove_set_aside();
     Ok(Recovery { writer, snapshots, consensus, state, findings })
+}
+
+/// Runs `other` on a second thread, and `own` on this one.
+fn beside<A: Send, B>(other: impl FnOnce() -> A + Send, own: impl FnOnce() -> B) -> (A, B) {
+    thread::scope(|scope| {
+        let other = scope.spawn(other);
+        let own = own();
+        (other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), own)
+    })
 }
 
 /// Loads the IDs of the peers' data folders. The string describes damage to their file.
@@ -167,14 +207,17 @@ type Found = Option<(SnapshotMeta, State)>;
 /// The result of a replay: Raft's initial state, the positions of the records, and the open log.
 type Folded<S> = (Recovered<Batch>, Layout, Log<S>);
 
+/// `loaded` is the newest snapshot, if it was read already.
 fn open_snapshots<S: Storage>(
     storage: S,
     path: &Path,
     specs: &[TableSpec],
+    loaded: Found,
 ) -> Result<(Snapshots<S>, Found, Vec<String>), RecoveryError> {
     let refused = |source| RecoveryError::Snapshots { folder: path.to_owned(), source };
     let mut snapshots = Snapshots::open(storage, specs.to_vec()).map_err(refused)?;
-    let (newest, problems) = snapshots.newest().map_err(refused)?;
+    let (newest, problems) =
+        if loaded.is_some() { (loaded, Vec::new()) } else { snapshots.newest().map_err(refused)? };
     let findings: Vec<String> =
         problems.into_iter().map(|problem| format!("skipped damaged snapshot: {problem}")).collect();
     findings.iter().for_each(|finding| warn!("{finding}"));
@@ -272,15 +315,14 @@ impl<'a> Start<'a> {
         self.open(log).map_err(|refused| self.refused(refused.error))
     }
 
-    /// Replays the log. If no intact snapshot reaches the log's beginning, the log is replaced first.
-    fn fold_or_replace_log<S: Storage>(
+    /// Replaces a replayed log if no intact snapshot reaches its beginning, and replays the new one.
+    fn keep_or_replace_log<S: Storage>(
         &self,
-        log: Log<S>,
+        (consensus, layout, log): Folded<S>,
         snapshots: &Snapshots<S>,
         newest: &Found,
         found: &mut Option<String>,
     ) -> Result<Folded<S>, RecoveryError> {
-        let (consensus, layout, log) = self.fold(log)?;
         let base = consensus.base.last;
         let reached = newest.as_ref().map_or(Index::ZERO, |(meta, _)| meta.last.index);
         if base.index <= reached {

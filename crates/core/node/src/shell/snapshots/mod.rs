@@ -26,6 +26,7 @@
 //! snapshot by now. The follower responds with 600 MiB, and gets the other 300. If a new leader announces another file,
 //! the follower responds with 0.
 
+pub(super) mod ahead;
 pub(super) mod file;
 pub(super) mod folder;
 pub(super) mod store;
