@@ -111,7 +111,7 @@ mod feature {
     use std::path::Path;
 
     use anyhow::Context as _;
-    use backup::{Backup, Place};
+    use backup::Place;
     use backup_store::{Identities, Recipients, S3, S3Options};
 
     use super::{Keys, Reader};
@@ -145,10 +145,14 @@ mod feature {
         Ok(place.wrapped(move |store| identities.wrap(store)))
     }
 
-    /// Reads a single backup with the secret keys in `identity`.
-    pub(crate) fn read_encrypted(source: &mut dyn Read, identity: &Path) -> anyhow::Result<Backup> {
+    /// Decrypts a single backup with the secret keys in `identity`, and passes it to `read`.
+    pub(crate) fn read_encrypted<T>(
+        source: &mut dyn Read,
+        identity: &Path,
+        read: impl FnOnce(&mut dyn Read) -> std::io::Result<T>,
+    ) -> anyhow::Result<T> {
         let source = identities(identity)?.decrypt(BufReader::new(source))?;
-        Ok(backup::read_backup_from(&mut BufReader::new(source), &crate::protocols::all())?)
+        Ok(read(&mut BufReader::new(source))?)
     }
 
     fn identities(file: &Path) -> anyhow::Result<Identities> {
@@ -158,9 +162,10 @@ mod feature {
 
 #[cfg(not(feature = "s3"))]
 mod feature {
+    use std::io::Read;
     use std::path::Path;
 
-    use backup::{Backup, Place};
+    use backup::Place;
 
     fn missing<T>(what: &str) -> anyhow::Result<T> {
         anyhow::bail!(
@@ -180,7 +185,11 @@ mod feature {
         missing("--identity")
     }
 
-    pub(crate) fn read_encrypted(_: &mut dyn std::io::Read, _: &Path) -> anyhow::Result<Backup> {
+    pub(crate) fn read_encrypted<T>(
+        _: &mut dyn Read,
+        _: &Path,
+        _: impl FnOnce(&mut dyn Read) -> std::io::Result<T>,
+    ) -> anyhow::Result<T> {
         missing("--identity")
     }
 }

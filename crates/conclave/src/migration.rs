@@ -79,7 +79,7 @@ pub(crate) fn export(name: &str, write: &ExportData, arguments: &ArgMatches) -> 
     let ExportFiles { backup, output } = ExportFiles::from_arg_matches(arguments)?;
     into(&output, |unfinished| {
         let read = snapshot::read_protocol(&backup, name)?;
-        Ok(write(arguments, &read.state, unfinished)? + &snapshot::warnings(&backup, &read))
+        Ok(write(arguments, &read.state, unfinished)? + &snapshot::warnings(&backup, &read.state))
     })
 }
 

@@ -125,7 +125,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let revision = state.revision();
     let time = state.time_milliseconds();
     let backup = Backup { taken_at: (index, term), state };
-    let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup);
+    let warnings = snapshot::warnings(Path::new(&from.to_string()), &backup.state);
     let origin = format!("last change at {}, entry {index} of cluster {ensemble_id:016x}", time_of_change(time));
     terminal::print(&match &configuration {
         None => format!("{from}: OK, revision {revision} ({origin}), hash {:032x}\n{warnings}", backup.state.hash()),

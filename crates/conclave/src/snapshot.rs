@@ -2,20 +2,24 @@
 //! ensemble, or loaded into a running one. It knows nothing of what stands in one.
 
 pub(crate) mod load;
+mod memory_guard;
 mod origin;
 mod pipe;
 mod progress;
+mod room;
 mod save;
 
 use std::fs::File;
-use std::io::{BufReader, Cursor, ErrorKind, Read};
+use std::io::{self, BufReader, Cursor, ErrorKind, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
-use backup::Backup;
+use backup::{Backup, Outline};
+use frontend::live::Standings;
 use frontend::live::load::finish_in_backup;
 
+use self::memory_guard::MemoryGuard;
 use self::origin::unfinished_imports;
 pub(crate) use self::origin::{check_format, warnings};
 use crate::cluster::Cluster;
@@ -82,8 +86,40 @@ impl SecretKey {
     /// Reads and checks a backup, with the key if there is one.
     pub(crate) fn read(&self, file: &Path) -> anyhow::Result<Backup> {
         let Some(identity) = &self.identity else { return read(file) };
-        let read = pipe::input(file).and_then(|mut source| backup_place::read_encrypted(&mut source, identity));
+        let read =
+            pipe::input(file).and_then(|mut source| backup_place::read_encrypted(&mut source, identity, read_whole));
         read.with_context(|| format!("invalid backup {}", pipe::shown(file)))
+    }
+
+    /// The same for a command that may run in a member's container.
+    fn read_beside_member(&self, file: &Path) -> anyhow::Result<Backup> {
+        self.read_with(file, |source| read_whole(&mut MemoryGuard::new(source)))
+    }
+
+    /// Passes the plain bytes of a backup to `read`.
+    fn read_with<T>(&self, file: &Path, read: impl FnOnce(&mut dyn Read) -> io::Result<T>) -> anyhow::Result<T> {
+        let is_file = !pipe::is_named(file);
+        let attempt = || {
+            if let Some(identity) = &self.identity {
+                return backup_place::read_encrypted(&mut pipe::input(file)?, identity, read);
+            }
+            if is_file {
+                check_format(file)?;
+            }
+            let outcome = read(&mut with_known_format(pipe::input(file)?)?);
+            // A running member renames an old snapshot's file, and reuses it for the next snapshot.
+            ensure!(outcome.is_ok() || !is_file || file.exists(), "the member deleted the file during the read");
+            Ok(outcome?)
+        };
+        attempt().map_err(|error| {
+            let is_memory =
+                error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == ErrorKind::OutOfMemory);
+            error.context(format!(
+                "{} backup {}",
+                if is_memory { "cannot load the" } else { "invalid" },
+                pipe::shown(file)
+            ))
+        })
     }
 }
 
@@ -94,16 +130,10 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
             save::to_output(&cluster, stale, json).await
         }
         Task::Save { cluster, stale, json, file } => save::run(&cluster, stale, json, &file).await,
-        Task::Verify { file, key } if pipe::is_named(&file) && key.identity.is_none() => {
-            let name = pipe::shown(&file);
-            let checked = pipe::input(&file).and_then(|source| check_stream(&name, source));
-            let line = checked.with_context(|| format!("invalid backup {name}"))?;
-            terminal::print_line(&line);
-            Ok(())
-        }
         Task::Verify { file, key } => {
-            let backup = key.read(&file)?;
-            terminal::print(&format!("{}\n{}", describe(&pipe::shown(&file), &backup), warnings(&file, &backup)));
+            let name = pipe::shown(&file);
+            let checked = key.read_with(&file, Checked::read)?;
+            terminal::print(&format!("{}\n{}", checked.describe(&name), warnings(&file, checked.standings.state())));
             Ok(())
         }
         Task::Restore { file, config, key, target } => restore(&file, &config, &key, &target),
@@ -114,23 +144,20 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
 /// Reads and checks a backup. `-` stands for standard input.
 pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
     let read = if pipe::is_named(file) {
-        pipe::input(file).and_then(read_stream)
+        pipe::input(file).and_then(|source| Ok(read_whole(&mut with_known_format(source)?)?))
     } else {
         check_format(file).and_then(|()| Ok(backup::read_backup(file, &protocols::all())?))
     };
     read.with_context(|| format!("invalid backup {}", pipe::shown(file)))
 }
 
-/// Reads and checks a stream up to its end, block by block.
-fn read_stream(source: impl Read) -> anyhow::Result<Backup> {
-    Ok(backup::read_backup_from(&mut with_known_format(source)?, &protocols::all())?)
+fn read_whole(source: &mut dyn Read) -> io::Result<Backup> {
+    backup::read_backup_from(source, &protocols::all())
 }
 
 /// Checks a stream without building its state: in a container, this command shares the member's limit on memory.
-/// Returns a line about the backup with this name.
-fn check_stream(name: &str, source: impl Read) -> anyhow::Result<String> {
-    let (index, term) = backup::check_backup_from(&mut with_known_format(source)?)?;
-    Ok(format!("{name}: OK, entry {index} of term {term}"))
+fn check_stream(source: impl Read) -> anyhow::Result<Checked> {
+    Ok(Checked::read(&mut with_known_format(source)?)?)
 }
 
 /// The whole stream, unless its head shows another format.
@@ -151,26 +178,40 @@ pub(crate) fn read_protocol(file: &Path, name: &str) -> anyhow::Result<Backup> {
 /// Finishes a committed load of this dataset in the backup. An unfinished live import is an error.
 pub(crate) fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::Result<()> {
     ensure!(
-        !unfinished_imports(backup).contains(&name),
+        !unfinished_imports(&backup.state).contains(&name),
         "{} has only a part of the data, because the live import of {name} was not over. Save a backup after `conclave import \
          open {name}`",
         pipe::shown(file)
     );
     let imports = protocols::imports(&protocols::all());
     let protocol = protocols::dataset(name)?.protocol.id();
-    finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg)
+    let finished = finish_in_backup(&imports, &mut backup.state, protocol).map_err(anyhow::Error::msg);
+    finished.with_context(|| format!("cannot read the data of {name} in {}", pipe::shown(file)))
 }
 
-/// A line about a backup that was read.
-fn describe(name: &str, backup: &Backup) -> String {
-    let Backup { taken_at: (index, term), state } = backup;
-    format!(
-        "{name}: OK, revision {}, compacted {}, entry {index} of term {term}, {} bytes of data, hash {:032x}",
-        state.revision(),
-        state.compacted(),
-        state.bytes(),
-        state.hash()
-    )
+/// What is known of a backup that was checked block by block.
+struct Checked {
+    taken_at: (u64, u64),
+    outline: Outline,
+    standings: Standings,
+}
+
+impl Checked {
+    fn read(source: &mut dyn Read) -> io::Result<Checked> {
+        let mut standings = Standings::default();
+        let mut note = |table, key: &[u8], row: &[u8]| standings.note(table, key, row);
+        let (taken_at, outline) = backup::check_backup_from(source, &protocols::all(), &mut note)?;
+        Ok(Checked { taken_at, outline, standings })
+    }
+
+    /// A line about the backup with this name.
+    fn describe(&self, name: &str) -> String {
+        let (index, term) = self.taken_at;
+        let Outline { revision, compacted, bytes, hash } = self.outline;
+        format!(
+            "{name}: OK, revision {revision}, compacted {compacted}, entry {index} of term {term}, {bytes} bytes of data, hash {hash:032x}"
+        )
+    }
 }
 
 /// Where a file or folder is written before it gets its name. The name must be free.
@@ -192,7 +233,7 @@ pub(crate) fn finish(unfinished: &Path, path: &Path) -> anyhow::Result<()> {
 }
 
 /// A new file that nobody else reads: what people may see only with a password stands in it, and the hashes of passwords.
-pub(crate) fn create(path: &Path) -> std::io::Result<File> {
+pub(crate) fn create(path: &Path) -> io::Result<File> {
     match std::fs::remove_file(path) {
         // What is left of a backup that was broken off.
         Ok(()) => {}
@@ -206,7 +247,7 @@ fn restore(file: &Path, config: &Path, key: &SecretKey, target: &restore::Target
     let configuration = config::load(config)?.configuration;
     let backup = key.read(file)?;
     let before = backup.state.revision();
-    let warnings = warnings(file, &backup);
+    let warnings = warnings(file, &backup.state);
     let (folder, advice) = restore::found(&configuration, target, backup, "file")?;
     terminal::print(&format!("restored revision {before} to {}; {advice}{warnings}", folder.display()));
     Ok(())

@@ -6,7 +6,8 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::bail;
-use backup::Backup;
+use backup::State;
+use frontend::live::load::is_cleared;
 use frontend::live::{Stage, import_status};
 use node::{LOG_FOLDER, SNAPSHOT_FOLDER};
 use settings::archive;
@@ -51,16 +52,15 @@ pub(super) fn check_head(head: &[u8]) -> anyhow::Result<()> {
 }
 
 /// The protocols of which the backup holds only what a live import had copied so far.
-pub(crate) fn unfinished_imports(backup: &Backup) -> Vec<&'static str> {
+pub(crate) fn unfinished_imports(backup: &State) -> Vec<&'static str> {
     let unfinished = FRONT_ENDS.iter().filter(|front_end| {
-        import_status(&backup.state, deferred_start::protocol_id(front_end))
-            .is_some_and(|import| import.stage != Stage::Open)
+        import_status(backup, deferred_start::protocol_id(front_end)).is_some_and(|import| import.stage != Stage::Open)
     });
     unfinished.map(|front_end| front_end.name).collect()
 }
 
 /// A line of warning for each reason why acknowledged data may be missing in this backup.
-pub(crate) fn warnings(file: &Path, backup: &Backup) -> String {
+pub(crate) fn warnings(file: &Path, backup: &State) -> String {
     let mut lines = String::new();
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let folder = absolute.parent().filter(|folder| folder.ends_with(SNAPSHOT_FOLDER) && !super::pipe::is_named(file));
@@ -70,6 +70,9 @@ pub(crate) fn warnings(file: &Path, backup: &Backup) -> String {
     }
     for name in unfinished_imports(backup) {
         let _ = writeln!(lines, "warning: the live import of {name} was not over, so its data are incomplete");
+    }
+    for data in frontend::datasets(FRONT_ENDS).iter().filter(|data| is_cleared(backup, data.protocol.id())) {
+        let _ = writeln!(lines, "warning: an unfinished load had cleared {}, so its data are missing", data.name);
     }
     lines
 }

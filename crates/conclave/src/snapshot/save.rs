@@ -17,7 +17,7 @@ use hyper::body::Incoming;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::{check_stream, create, describe, finish, pipe, read_stream, unfinished, warnings};
+use super::{check_stream, create, finish, pipe, unfinished, warnings};
 use crate::cluster::Cluster;
 use crate::terminal;
 
@@ -57,25 +57,32 @@ struct Saving<'a> {
 pub(super) async fn run(cluster: &Cluster, stale: bool, json: bool, file: &Path) -> anyhow::Result<()> {
     let unfinished = &unfinished(file)?;
     let shown = unfinished.display().to_string();
-    let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
-    // A file that cannot be written is no fault of a member.
-    let created = create(unfinished).with_context(|| format!("cannot create {shown}"))?;
-    let saved = tokio::select! {
-        saved = fetch(cluster, stale, &created, &shown, Some(file)) => saved,
-        _ = interrupted.recv() => Err(anyhow::anyhow!("SIGINT: no backup was saved")),
-        _ = terminated.recv() => Err(anyhow::anyhow!("SIGTERM: no backup was saved")),
-    };
-    let keep = || {
+    let work = async {
+        // A file that cannot be written is no fault of a member.
+        let created = create(unfinished).with_context(|| format!("cannot create {shown}"))?;
+        let saved = fetch(cluster, stale, &created, &shown, Some(file)).await?;
         created.sync_all().with_context(|| format!("cannot sync {shown}"))?;
-        finish(unfinished, file)
+        finish(unfinished, file).map(|()| saved)
     };
-    let saved = saved.and_then(|saved| keep().map(|()| saved)).inspect_err(|_| {
+    let saved = until_signal(work, "no backup was saved").await.inspect_err(|_| {
         // The first error is the one to report, and the next run removes what is left.
         let _ = std::fs::remove_file(unfinished);
     })?;
     terminal::print(&saved.summary(stale, json));
     Ok(())
+}
+
+/// Does the work, unless SIGINT or SIGTERM comes first. These signals no longer end the process afterwards.
+pub(super) async fn until_signal<T>(work: impl Future<Output = anyhow::Result<T>>, outcome: &str) -> anyhow::Result<T> {
+    let mut interrupted = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
+    let mut terminated = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
+    tokio::select! {
+        // Work that handles the signal itself cleans up first.
+        biased;
+        done = work => done,
+        _ = interrupted.recv() => bail!("SIGINT: {outcome}"),
+        _ = terminated.recv() => bail!("SIGTERM: {outcome}"),
+    }
 }
 
 /// Writes the backup to standard output once it is checked, and all text to standard error. Signals need no handler here.
@@ -192,13 +199,10 @@ impl Saving<'_> {
         let Source { admin, name, .. } = &candidate.source;
         let body = self.open(&candidate.source).await?;
         let bytes = self.write(admin, body).await?;
-        let invalid = || format!("invalid backup from {name}");
-        let (description, warnings) = if let Some(target) = self.target {
-            let backup = read_stream(self.file).with_context(invalid)?;
-            (describe(&target.display().to_string(), &backup), warnings(target, &backup))
-        } else {
-            (check_stream("(standard output)", self.file).with_context(invalid)?, String::new())
-        };
+        let checked = check_stream(self.file).with_context(|| format!("invalid backup from {name}"))?;
+        let shown = self.target.map_or_else(|| "(standard output)".to_owned(), |target| target.display().to_string());
+        let description = checked.describe(&shown);
+        let warnings = warnings(self.target.unwrap_or(Path::new("-")), checked.standings.state());
         Ok(Saved { member: name.clone(), description, warnings, bytes })
     }
 

@@ -13,7 +13,7 @@ use log::Folder;
 use member::restored;
 use raft::{Index, LogId, Membership, SnapshotMeta, Term};
 use state::State;
-use state::snapshot::TableSize;
+use state::snapshot::{Outline, TableSize, Visit};
 
 use crate::beginning::{FIRST, specs};
 use node::{NodeId, Protocol, Snapshots, View, snapshot_head, snapshot_pieces};
@@ -106,12 +106,17 @@ pub fn read_backup_from(source: &mut dyn io::Read, protocols: &[Arc<dyn Protocol
     backup_of(&meta, state)
 }
 
-/// Checks a backup in a stream, in little memory. Returns its [`Backup::taken_at`].
+/// Checks a backup in a stream, in little memory. Shows its live rows to `visit`, and returns its [`Backup::taken_at`].
 ///
 /// # Errors
 /// Those of [`read_backup`].
-pub fn check_backup_from(source: &mut dyn io::Read) -> io::Result<(u64, u64)> {
-    taken_at(&node::check_stream(source)?)
+pub fn check_backup_from(
+    source: &mut dyn io::Read,
+    protocols: &[Arc<dyn Protocol>],
+    visit: Visit<'_>,
+) -> io::Result<((u64, u64), Outline)> {
+    let (meta, outline) = node::check_stream(source, &specs(protocols), visit)?;
+    Ok((taken_at(&meta)?, outline))
 }
 
 fn backup_of(meta: &SnapshotMeta, state: State) -> io::Result<Backup> {

@@ -35,6 +35,8 @@ pub use beginning::Beginning;
 pub use bootstrap::{bootstrap_from, check_target};
 pub use initial_revision::begin_at;
 pub use options::BackupOptions;
+pub use state::State;
+pub use state::snapshot::Outline;
 pub use survivor::{
     History, LostEntries, Survivor, check_former_folders, finish_new_ensemble, force_new_ensemble, read_survivor,
 };

@@ -72,7 +72,8 @@ pub(crate) async fn order(
         let name = protocol.map_or_else(|| format!("protocol {}", id.0), |protocol| protocol.front_end.name.to_owned());
         caller.audit(Kind::Admin).operation(operation).subject(name)
     });
-    let decided = handle.submit(live::PROTOCOL, StreamId::NONE, order).await;
+    let decided =
+        handle.submit(live::PROTOCOL, StreamId::NONE, crate::load::exempt(&shared.admin, handle, order)).await;
     audit.decided(&decided, |reply| !live::is_refusal(&reply.bytes));
     match decided {
         Ok(reply) => reply.bytes.into_response(),

@@ -99,8 +99,11 @@ impl ViewReport {
                 }
                 // The protocol that holds its data reports the reason.
                 None if slot.protocol.is_none() => (ProtocolState::Closed, &[][..], Summary::default()),
-                None if awaits_import(member, slot) => (ProtocolState::AwaitingImport, &[][..], Summary::default()),
-                None => (ProtocolState::Closed, &[][..], closed()),
+                None => match cleared(member, slot) {
+                    Some(name) => (ProtocolState::Closed, &[][..], unfinished_load(name)),
+                    None if awaits_import(member, slot) => (ProtocolState::AwaitingImport, &[][..], Summary::default()),
+                    None => (ProtocolState::Closed, &[][..], closed()),
+                },
             };
             if let Some(protocol) = &slot.protocol {
                 summary = summary.problem(leader_cannot_reach(member, protocol.id)).problem(slot.scope.paths.problem());
@@ -153,6 +156,23 @@ impl ViewReport {
 fn awaits_import(member: &Handle, slot: &ProtocolSlot) -> bool {
     let is_over = |id| import_status(&member.view(), id).is_some_and(|import| import.stage == Stage::Open);
     slot.protocol.as_ref().is_some_and(|protocol| protocol.awaits_import && !is_over(protocol.id))
+}
+
+/// The dataset of this protocol that a load has cleared, if there is one.
+fn cleared(member: &Handle, slot: &ProtocolSlot) -> Option<&'static str> {
+    let datasets = frontend::datasets(&[slot.protocol.as_ref()?.front_end]);
+    let view = member.view();
+    datasets.iter().find(|data| frontend::live::load::is_cleared(&view, data.protocol.id())).map(|data| data.name)
+}
+
+fn unfinished_load(name: &str) -> Summary {
+    let advice = format!(
+        "If `conclave snapshot load` has ended, repeat it. To return to the old data, run `conclave snapshot load FILE --protocol \
+         {name}` with the file of --clear-first."
+    );
+    let problem =
+        Problem::critical("load_unfinished", "members on which an unfinished load has cleared the data", &advice);
+    Summary::default().problem(problem.with_count(1).local())
 }
 
 fn no_summary() -> Summary {

@@ -20,6 +20,10 @@ const REMOVED_BYTES_MAX: usize = 1 << 20;
 const HAS_DATA: &str =
     "the cluster has data already for this protocol: add --replace to delete them first. Nothing was changed";
 
+/// Why a live import does not touch a closed protocol.
+const IS_CLEARED: &str =
+    "a load with --clear-first is unfinished: repeat it, or load an empty backup. Nothing was changed";
+
 /// Follows the protocol's number in the key of the row with the source's addresses.
 const SOURCE: u8 = 5;
 
@@ -142,6 +146,7 @@ impl LiveImport {
         let present = import_status(transaction.state(), protocol);
         let write = match &request.task {
             Task::Status => return Ok(Reply::Status(present)),
+            _ if load::is_cleared(transaction.state(), protocol) => return Err(IS_CLEARED.to_owned()),
             Task::Claim { addresses } => {
                 claim(transaction, protocol, present.is_some(), addresses)?;
                 return Ok(Reply::Status(present));

@@ -26,7 +26,7 @@ mod writer;
 
 use axum::body::Bytes;
 use node::ProtocolId;
-use state::{History, State, TableId, TableSpec};
+use state::{History, LeaseId, Row, State, TableId, TableSpec};
 
 pub use decide::LiveImport;
 pub use meter::Meter;
@@ -88,6 +88,36 @@ pub trait Target: Send + Sync {
 #[must_use]
 pub fn import_status(state: &State, protocol: ProtocolId) -> Option<ImportStatus> {
     ImportStatus::read(state.get(IMPORTS, &[protocol.0])?.value())
+}
+
+/// The rows of a backup that say how far its imports and loads are, for a reader that holds no other rows.
+pub struct Standings(State);
+
+impl Default for Standings {
+    fn default() -> Standings {
+        Standings(State::new(&TABLES))
+    }
+}
+
+impl Standings {
+    /// Keeps the row if it is one of those.
+    pub fn note(&mut self, table: TableId, key: &[u8], encoded: &[u8]) {
+        // The keys of staged rows and of leases are longer.
+        if table == IMPORTS
+            && key.len() <= 2
+            && let Some(row) = Row::from_encoded(encoded)
+        {
+            let mut transaction = self.0.begin(0);
+            transaction.put(IMPORTS, key, row.value(), LeaseId::NONE);
+            transaction.finish();
+        }
+    }
+
+    /// A state for [`import_status`] and [`load::is_cleared`].
+    #[must_use]
+    pub fn state(&self) -> &State {
+        &self.0
+    }
 }
 
 /// The answer to a request that the member refuses by itself.

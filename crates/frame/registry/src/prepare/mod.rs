@@ -58,6 +58,10 @@ impl LoadRules for RegistryLoadRules {
         }
     }
 
+    fn merges(&self, table: TableId, key: &[u8]) -> bool {
+        table == RECENT && key == REVISION
+    }
+
     /// Some clients of Eureka skip a delta whose version they have seen.
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         let number = |value: &[u8]| u64::decode(value).unwrap_or_default();

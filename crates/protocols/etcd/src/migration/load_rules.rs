@@ -27,6 +27,10 @@ impl LoadRules for EtcdLoadRules {
         transaction.finish();
     }
 
+    fn merges(&self, table: TableId, key: &[u8]) -> bool {
+        table == AUTH && key == SETTINGS
+    }
+
     /// The revision of authentication rises, so that no signed token of the old users is valid for the new ones.
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         if table != AUTH || key != SETTINGS {

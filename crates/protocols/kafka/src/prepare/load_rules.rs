@@ -32,6 +32,10 @@ impl LoadRules for KafkaLoadRules {
         [BROKERS, TOPICS, ACCESS, QUOTAS, SCRAM].iter().any(|table| !state.is_empty(*table)) || state.len(SETTINGS) > 1
     }
 
+    fn merges(&self, table: TableId, _: &[u8]) -> bool {
+        matches!(table, QUORUM | PARTITIONS | PRODUCERS)
+    }
+
     /// Leaves out the log and the sessions: the next epoch begins both anew. Nothing else is decided before it.
     fn adapt(&self, backup: &mut State) {
         let sessions = backup.leases().filter(|(_, lease)| lease.owner == PROTOCOL.0);

@@ -30,6 +30,10 @@ impl LoadRules for Loading {
         }
     }
 
+    fn merges(&self, table: TableId, _: &[u8]) -> bool {
+        matches!(table, COUNTERS | ACCOUNTS)
+    }
+
     /// No ID is given twice, because scripts delete by IDs. The administrator stays if the backup has none: else any client
     /// could take its place.
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {

@@ -17,6 +17,12 @@ impl LoadRules for RedisLoadRules {
         tables::key_count(state) > 0
     }
 
+    fn merges(&self, table: TableId, key: &[u8]) -> bool {
+        let Some((database, key)) = Database::of_row(table, key) else { return false };
+        let name = if table == database.scan_order() { split_scan_key(key).map(|(_, name)| name) } else { Some(key) };
+        name.is_some_and(|name| name.starts_with(FENCING_TOKENS))
+    }
+
     /// No fencing token is given twice. Other counters are loaded as they are, because a semaphore or a latch also counts down.
     fn merge(&self, table: TableId, key: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         let (database, key) = Database::of_row(table, key)?;

@@ -14,6 +14,10 @@ impl LoadRules for RocketMqLoadRules {
         [BROKERS, TOPICS, MAPPINGS, SETTINGS, SETS].iter().any(|table| !state.is_empty(*table))
     }
 
+    fn merges(&self, table: TableId, _: &[u8]) -> bool {
+        table == SETS
+    }
+
     /// A broker set stays as it is if the backup knows only older epochs of it. Brokers ignore lower epochs, and the replicas that
     /// were in sync at the time of the backup may lack messages.
     fn merge(&self, table: TableId, _: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {

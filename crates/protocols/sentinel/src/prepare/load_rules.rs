@@ -16,6 +16,10 @@ impl LoadRules for SentinelLoadRules {
         !state.is_empty(SETS)
     }
 
+    fn merges(&self, table: TableId, _: &[u8]) -> bool {
+        matches!(table, SETS | SERVERS)
+    }
+
     fn merge(&self, table: TableId, _: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
         match table {
             SETS => {

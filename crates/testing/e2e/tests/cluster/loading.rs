@@ -9,7 +9,7 @@ use conclave_e2e::clients::{etcdctl, etcdctl_going_on};
 use conclave_e2e::ensemble::{Ensemble, Member};
 use conclave_e2e::fill::{Fill, fill};
 use conclave_e2e::nacos::http::Client;
-use conclave_e2e::process::run;
+use conclave_e2e::process::{output_of, run};
 use conclave_e2e::zookeeper::connection::{Connection, Session};
 use conclave_e2e::zookeeper::nodes::create;
 use conclave_e2e::zookeeper::request::{NodePath, Request};
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use test_kit::wait_until;
 
 use crate::backups::refused;
-use crate::storage::{text, well};
+use crate::storage::{conclave, text, wait_for_words, well};
 
 fn save(ensemble: &Ensemble, name: &str) -> PathBuf {
     let file = ensemble.data().join(name);
@@ -215,11 +215,80 @@ async fn a_load_that_the_quota_has_no_room_for_changes_nothing() {
     let backup = save(&ensemble, "backup");
     let before = page(member, "/load");
     let errors = refused(&loading(member, &backup, "etcd", &["--replace", "--yes"]));
-    assert!(errors.contains("quota.hard_bytes = 1048576"), "{errors}");
+    assert!(errors.contains("quota.hard_bytes = 1048576") && errors.contains("Add --clear-first FILE"), "{errors}");
+    let nowhere = ensemble.data().join("missing/saved");
+    let errors = refused(&loading(member, &backup, "etcd", &["--replace", "--yes", "--clear-first", text(&nowhere)]));
+    assert!(errors.contains("cannot save the present data"), "{errors}");
     assert_eq!(page(member, "/load"), before);
     let limited = Ensemble::start_with(1, &["etcd.quota_bytes=512KiB"]).unwrap();
     let errors = refused(&loading(&limited.members()[0], &backup, "etcd", &["--yes"]));
     assert!(errors.contains("etcd.quota_bytes = 524288"), "{errors}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_cluster_takes_its_own_backup_and_no_saved_file_is_overwritten() {
+    let ensemble = Ensemble::start_with(1, &["quota.soft_bytes=1MiB", "quota.hard_bytes=1MiB"]).unwrap();
+    let member = &ensemble.members()[0];
+    fill(&member.etcd, Fill { keys: 10_000, value: 200 }).await.unwrap_err();
+    let backup = save(&ensemble, "backup");
+    let saved_keys = keys(member);
+    etcdctl(&member.etcd, &["del", "--prefix", "bench/0000000000"], "").unwrap();
+    let present_keys = keys(member);
+    assert_ne!(present_keys, saved_keys);
+
+    let saved = ensemble.data().join("saved");
+    let options = ["--replace", "--clear-first", text(&saved)];
+    assert!(load(member, &backup, "etcd", &options).contains("clear:   etcd first"));
+    assert_eq!(keys(member), saved_keys);
+    assert!(load(member, &saved, "etcd", &options).contains("saved.2"));
+    assert_eq!(keys(member), present_keys);
+}
+
+/// Clears etcd as a command does that is killed before it sends a row.
+fn clear_etcd(member: &Member) {
+    // Format, protocol, task, kind, run, leave to replace, and revision.
+    let request = "\x01\x01\x04\x08abcdefgh\x01\x01\0\0\0\0\0\0\0";
+    assert_eq!(admin::post(&member.admin, "/import", request).unwrap().0, 200);
+}
+
+#[test]
+fn a_cleared_protocol_stays_closed_until_the_command_is_repeated() {
+    let mut ensemble = Ensemble::start(1).unwrap();
+    let member = ensemble.members()[0].clone();
+    etcdctl(&member.etcd, &["put", "key", "value"], "").unwrap();
+    let backup = save(&ensemble, "backup");
+    let saved_keys = keys(&member);
+    clear_etcd(&member);
+    ensemble.kill("m1").unwrap();
+    ensemble.restart("m1").unwrap();
+
+    let status = || conclave(&["status", "--admin", &member.admin]).output;
+    wait_for_words("status", status, &["etcd: members on which an unfinished load", "repeat it"]);
+    assert!(TcpStream::connect(&member.etcd).is_err());
+    let emptied = save(&ensemble, "emptied");
+    assert!(well(&["snapshot", "verify", text(&emptied)]).contains("an unfinished load had cleared etcd"));
+    assert!(refused(&loading(&member, &emptied, "etcd", &["--yes", "--allow-empty"])).contains("was unfinished"));
+
+    let saved = ensemble.data().join("saved");
+    load(&member, &backup, "etcd", &["--replace", "--clear-first", text(&saved)]);
+    assert!(keys(&member) == saved_keys && !saved.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_saved_and_verified_in_less_memory_than_it_holds() {
+    let ensemble = Ensemble::start(1).unwrap();
+    let member = &ensemble.members()[0];
+    fill(&member.etcd, Fill { keys: 10_000, value: 10_000 }).await.unwrap();
+    let file = ensemble.data().join("backup");
+    for task in [&["save", "--admin", &member.admin][..], &["verify"]] {
+        let mut command = Command::new("python3");
+        let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True); \
+                       print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
+        command.args(["-c", measure]).arg(binary()).arg("snapshot").args(task).arg(&file);
+        let told = output_of(&mut command, "").unwrap();
+        let peak_kibibytes: u64 = told.lines().last().unwrap().parse().unwrap();
+        assert!(peak_kibibytes < 100_000 && told.contains("OK, revision"), "{task:?}: {told}");
+    }
 }
 
 mod slow {

@@ -1,8 +1,9 @@
-//! The steps of a load after its commit, and of one that was given up. Each step is bounded, and leaves all that the next one needs in
+//! The steps of a load after its commit, of one that clears first, and of one that was given up. Each step is bounded, and leaves all that the next one needs in
 //! rows. It knows no request.
 //!
 //! A lease of the backup keeps its ID unless the cluster uses that ID for something else: for another protocol, or for other rows.
-//! A client that holds such a lease would otherwise renew it, and rely on rows that are gone.
+//! A client that holds such a lease would otherwise renew it, and rely on rows that are gone. A load that clears first cannot compare
+//! the rows, so all its leases get new IDs.
 
 use std::ops::Bound;
 
@@ -66,11 +67,22 @@ impl<'s, 't> Cutover<'s, 't> {
 
     fn finish_phase(&mut self, random: u64) -> Result<Phase, Spent> {
         Ok(match self.load.phase {
-            Phase::Idle | Phase::Staging => self.load.phase,
+            Phase::Idle | Phase::Staging | Phase::Refilling => self.load.phase,
+            Phase::Closing => {
+                self.for_old_leases(Self::hold)?;
+                Phase::Emptying
+            }
+            Phase::Emptying => {
+                self.unstage()?;
+                self.empty()?;
+                Phase::Releasing
+            }
+            Phase::Releasing => {
+                self.for_old_leases(Self::release)?;
+                Phase::Refilling
+            }
             Phase::Discarding => {
-                self.remove_all(ROWS)?;
-                self.remove_all(LEASES)?;
-                self.load.staged_bytes = 0;
+                self.unstage()?;
                 Phase::Idle
             }
             Phase::Holding => {
@@ -131,6 +143,39 @@ impl<'s, 't> Cutover<'s, 't> {
         Ok(())
     }
 
+    fn unstage(&mut self) -> Result<(), Spent> {
+        self.remove_all(ROWS)?;
+        self.remove_all(LEASES)?;
+        self.load.staged_bytes = 0;
+        Ok(())
+    }
+
+    /// Removes the old rows that no rule merges. The others wait for [`Cutover::clear`].
+    fn empty(&mut self) -> Result<(), Spent> {
+        // All rows before the next one to handle are kept rows, so their number is its position.
+        let mut position = usize::try_from(self.load.kept_rows).unwrap_or(usize::MAX);
+        for table in self.target.tables {
+            while let Some((key, _)) = self.transaction.state().nth(table.id, position) {
+                self.spend(key.len())?;
+                if self.target.rules.merges(table.id, &key) {
+                    position += 1;
+                    self.load.kept_rows += 1;
+                } else {
+                    self.transaction.withdraw(table.id, &key);
+                }
+            }
+            position -= self.transaction.state().len(table.id);
+        }
+        Ok(())
+    }
+
+    /// Revokes a lease, unless that would delete a kept row.
+    fn release(&mut self, id: LeaseId) {
+        if self.transaction.state().lease_row_count(id) == 0 {
+            self.revoke(id);
+        }
+    }
+
     /// Leases are not sorted by their owners, so those of other protocols cost as well.
     fn for_old_leases(&mut self, handle: fn(&mut Self, LeaseId)) -> Result<(), Spent> {
         loop {
@@ -164,8 +209,11 @@ impl<'s, 't> Cutover<'s, 't> {
             let staged_key = row_key(self.protocol, table.id, &key);
             let staged = self.transaction.state().get(IMPORTS, &staged_key);
             let staged = staged.map(|staged| Row::from_encoded(staged.value()).expect(STAGED));
-            let merged = self.target.rules.merge(table.id, &key, old.value(), staged.as_ref().map(Row::value));
-            let merged = merged.filter(|_| !self.load.is_reset);
+            let merged = if !self.load.is_reset && self.target.rules.merges(table.id, &key) {
+                self.target.rules.merge(table.id, &key, old.value(), staged.as_ref().map(Row::value))
+            } else {
+                None
+            };
             self.spend(2 * key.len() + merged.as_ref().map_or(0, Vec::len))?;
             if let Some(mut lease) = self.staged_lease(old.lease()).filter(|lease| lease.unmatched_rows < u64::MAX) {
                 let is_same = staged.as_ref() == Some(&old);
@@ -190,7 +238,8 @@ impl<'s, 't> Cutover<'s, 't> {
             let Some(in_backup) = rows.next().map(|(key, _)| StagedLease::id_in(key)) else { return Ok(()) };
             self.spend(0)?;
             let mut lease = self.staged_lease(in_backup).expect(STAGED);
-            if lease.id == LeaseId::NONE || self.transaction.state().lease(lease.id).is_some() {
+            if self.load.clears_first || lease.id == LeaseId::NONE || self.transaction.state().lease(lease.id).is_some()
+            {
                 lease.id = self.transaction.state().unused_lease(random);
                 random = lease.id.0.cast_unsigned() + 1;
             }

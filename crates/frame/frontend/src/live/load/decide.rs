@@ -19,6 +19,12 @@ pub(super) const HOLDS_DATA: &str = "the protocol holds data: add --replace to r
 pub(super) const GIVEN_UP: &str = "the load was given up, because another load of this protocol began or this one stood still for \
                                    a minute. It changed nothing";
 
+/// The peer protocol from which members know the phases of a load that clears first.
+const CLEARING_VERSION: u16 = 12;
+
+pub(super) const CANNOT_CLEAR: &str = "--clear-first needs peer protocol 12: upgrade all members, and run `conclave upgrade finish`. \
+                                       Nothing was changed";
+
 /// Carries out a request, and returns the answer. After an error the caller rolls the transaction back.
 pub(in crate::live) fn decide(
     imports: &LiveImport,
@@ -30,9 +36,25 @@ pub(in crate::live) fn decide(
     let target = imports.importable(protocol)?;
     let before = Load::of(transaction.state(), protocol);
     let mut load = before;
-    let is_staging = |run| before.run == run && before.phase == Phase::Staging;
+    let is_staging = |run| before.run == run && before.phase.takes_rows();
+    let may_begin = |run| before.run != run && !before.phase.has_steps();
     match request {
-        Request::Begin { run, may_replace, revision } if run != load.run && !load.phase.has_steps() => {
+        Request::Clear { .. } | Request::CanClear if transaction.peer_protocol() < CLEARING_VERSION => {
+            return Err(CANNOT_CLEAR.to_owned());
+        }
+        // Any load goes on where another one has cleared the protocol.
+        Request::Begin { run, revision, .. } | Request::Clear { run, revision, .. }
+            if may_begin(run) && load.phase.is_cleared() =>
+        {
+            load = load.clearing(run, revision);
+        }
+        Request::Clear { run, may_replace, revision } if may_begin(run) => {
+            check_replace(transaction, protocol, target, may_replace)?;
+            let deletion = ("were deleted for a load", "`conclave snapshot load` was run with --clear-first");
+            give_up_data(context, transaction, protocol, target, deletion)?;
+            load = load.clearing(run, revision);
+        }
+        Request::Begin { run, may_replace, revision } if may_begin(run) => {
             check_replace(transaction, protocol, target, may_replace)?;
             // The rows of an earlier command go first. This command asks again until they are gone.
             load = match load.phase {
@@ -68,11 +90,17 @@ pub(in crate::live) fn decide(
             load.phase = Phase::Holding;
             load.staged_bytes = 0;
         }
-        Request::Reset { run } if run != load.run && !load.phase.has_steps() => {
+        Request::Reset { run } if may_begin(run) => {
             if load.phase == Phase::Staging {
                 load.phase = Phase::Discarding;
+            } else if staged_count(transaction.state(), protocol) > 0 {
+                // The rows that a command has left in a cleared protocol must not be placed.
+                load = load.clearing(0, 0);
             } else {
-                reset(context, transaction, protocol, target)?;
+                let deletion = ("were deleted for a new import", "`conclave import follow` was run with --replace");
+                give_up_data(context, transaction, protocol, target, deletion)?;
+                // Ports that wait for an import close again.
+                transaction.delete(IMPORTS, &[protocol.0]);
                 let generation = load.generation;
                 load = Load {
                     phase: Phase::Holding,
@@ -84,10 +112,12 @@ pub(in crate::live) fn decide(
                 };
             }
         }
-        Request::Discard { run } if is_staging(run) => load.phase = Phase::Discarding,
+        Request::Discard { run } if is_staging(run) && !load.clears_first => load.phase = Phase::Discarding,
         Request::Step { bytes } => Cutover::new(transaction, protocol, target, &mut load, bytes).step(context.random),
         Request::Status
+        | Request::CanClear
         | Request::Begin { .. }
+        | Request::Clear { .. }
         | Request::Commit { .. }
         | Request::Discard { .. }
         | Request::Reset { .. } => {}
@@ -99,6 +129,24 @@ pub(in crate::live) fn decide(
     let is_old = matches!(load.phase, Phase::Holding | Phase::Clearing);
     let old_rows = if is_old { target.data_usage(state, protocol).rows } else { 0 };
     Ok(Report { load, rows_left: old_rows + staged_count(state, protocol) }.encode())
+}
+
+impl Load {
+    /// The load that follows this one, and clears first.
+    fn clearing(self, run: u64, revision: u64) -> Load {
+        let Load { generation, staged_bytes, .. } = self;
+        let phase = Phase::Closing;
+        Load {
+            phase,
+            may_replace: true,
+            clears_first: true,
+            run,
+            revision,
+            generation,
+            staged_bytes,
+            ..Load::default()
+        }
+    }
 }
 
 impl Importable {
@@ -120,24 +168,18 @@ fn record_load(context: &Context, transaction: &mut Transaction<'_>, target: &Im
     DecisionLog::of(table.id).record(context, transaction, decision);
 }
 
-/// Ends the protocol's old history, and forgets its import. So ports that wait for an import close again.
-fn reset(
+/// Ends the protocol's old history, which would hold the deleted rows, and records the deletion.
+fn give_up_data(
     context: &Context,
     transaction: &mut Transaction<'_>,
     protocol: ProtocolId,
     target: &Importable,
+    (action, cause): (&str, &str),
 ) -> Result<(), String> {
     let rows = target.data_usage(transaction.state(), protocol).rows;
     target.compact(transaction)?;
-    transaction.delete(IMPORTS, &[protocol.0]);
 
-    let decision = Decision {
-        subject: ALL_DATA,
-        action: "were deleted for a new import",
-        cause: "`conclave import follow` was run with --replace",
-        evidence: &format!("{rows} rows"),
-        is_routine: false,
-    };
+    let decision = Decision { subject: ALL_DATA, action, cause, evidence: &format!("{rows} rows"), is_routine: false };
     if let Some(table) = target.tables.first() {
         DecisionLog::of(table.id).record(context, transaction, decision);
     }

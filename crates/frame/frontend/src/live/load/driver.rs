@@ -68,8 +68,14 @@ fn version(state: &State, protocol: ProtocolId) -> Option<u64> {
 /// Finishes the load of a protocol in the state of a backup that was saved between the commit and the end of that load.
 ///
 /// # Errors
-/// This program does not have the protocol.
+/// This program does not have the protocol, or the backup was saved while the protocol was [cleared](super::is_cleared).
 pub fn finish_in_backup(imports: &LiveImport, state: &mut State, protocol: ProtocolId) -> Result<(), String> {
+    if Load::of(state, protocol).phase.is_cleared() {
+        return Err(
+            "it was saved while `conclave snapshot load --clear-first` was unfinished. Use another backup".to_owned()
+        );
+    }
+
     let step = Request::Step { bytes: u64::MAX }.encode(protocol);
     while Load::of(state, protocol).phase.is_closed() {
         let context = Context { random: node::random(), origin: NodeId(0), term: 0, expiry: None };

@@ -2,7 +2,7 @@
 //!
 //! | key, behind the protocol's number | value |
 //! |---|---|
-//! | 2 | [`Load`]: phase (1), 0, or 1 if it may replace data, or 2 for a reset (1), then its numbers (8 each) |
+//! | 2 | [`Load`]: phase (1), 0, or 1 if it may replace data, 2 for a reset, or 3 if it clears first (1), then its numbers (8 each) |
 //! | 3, lease ID of the backup | [`StagedLease`]: its three numbers (8 each) |
 //! | 4, table, key | the row, as snapshots hold it |
 
@@ -20,8 +20,12 @@ pub(super) const ROWS: u8 = 4;
 
 /// The kind of a load that is a reset.
 const RESET: u8 = 2;
+/// The kind of a load that clears first. Only its record has [`Load::kept_rows`].
+const CLEARS_FIRST: u8 = 3;
 
-/// How far a load is. The phases from `Holding` on follow each other, and the protocol is closed in them.
+/// How far a load is. The protocol is closed in all phases from `Holding` on.
+///
+/// `Holding` to `Granting` follow the commit. A load that clears first passes `Closing` to `Refilling` in place of `Staging`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
     /// No load is under way.
@@ -43,9 +47,17 @@ pub(super) enum Phase {
     Placing,
     /// The time of the new leases begins.
     Granting,
+    /// As `Holding`, before the commit.
+    Closing,
+    /// The old rows are removed, except those that the protocol's rules merge. So are the staged rows of an earlier command.
+    Emptying,
+    /// The old leases without rows are revoked.
+    Releasing,
+    /// The command sends rows. The leader never gives this phase up, because it has no old data to return to.
+    Refilling,
 }
 
-const PHASES: [Phase; 9] = [
+const PHASES: [Phase; 13] = [
     Phase::Idle,
     Phase::Staging,
     Phase::Discarding,
@@ -55,6 +67,10 @@ const PHASES: [Phase; 9] = [
     Phase::Reserving,
     Phase::Placing,
     Phase::Granting,
+    Phase::Closing,
+    Phase::Emptying,
+    Phase::Releasing,
+    Phase::Refilling,
 ];
 
 impl Phase {
@@ -64,7 +80,17 @@ impl Phase {
 
     /// Whether the leader has steps to take.
     pub(super) fn has_steps(self) -> bool {
-        self >= Phase::Discarding
+        self >= Phase::Discarding && self != Phase::Refilling
+    }
+
+    /// Whether the command may send rows, and commit.
+    pub(super) fn takes_rows(self) -> bool {
+        matches!(self, Phase::Staging | Phase::Refilling)
+    }
+
+    /// Whether the old data are given up, and no new ones are committed.
+    pub(super) fn is_cleared(self) -> bool {
+        self >= Phase::Closing
     }
 }
 
@@ -75,6 +101,8 @@ pub(super) struct Load {
     pub(super) may_replace: bool,
     /// It loads nothing and keeps nothing, so that a new live import can begin.
     pub(super) is_reset: bool,
+    /// The old data go before the new ones are staged.
+    pub(super) clears_first: bool,
     /// The random number of the command that began it.
     pub(super) run: u64,
     /// The run of the last load that was finished, or 0.
@@ -89,6 +117,8 @@ pub(super) struct Load {
     pub(super) cursor: LeaseId,
     /// Leases that got a new ID.
     pub(super) renumbered: u64,
+    /// Old rows that `Emptying` has passed and left in their tables.
+    pub(super) kept_rows: u64,
 }
 
 impl Load {
@@ -107,9 +137,13 @@ impl Load {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let Load { phase, run, generation, requests, staged_bytes, revision, cursor, renumbered, .. } = *self;
-        let kind = if self.is_reset { RESET } else { u8::from(self.may_replace) };
+        let (kind, kept_rows): (u8, &[u8]) = match self {
+            Load { clears_first: true, .. } => (CLEARS_FIRST, &self.kept_rows.to_le_bytes()),
+            Load { is_reset: true, .. } => (RESET, &[]),
+            _ => (u8::from(self.may_replace), &[]),
+        };
         let numbers = [run, generation, requests, staged_bytes, revision, cursor.0.cast_unsigned(), renumbered];
-        [&[phase as u8, kind], numbers.map(u64::to_le_bytes).as_flattened()].concat()
+        [&[phase as u8, kind], numbers.map(u64::to_le_bytes).as_flattened(), kept_rows].concat()
     }
 
     pub(super) fn read(input: &mut Input<'_>) -> Option<Load> {
@@ -119,6 +153,7 @@ impl Load {
             phase,
             may_replace: kind != 0,
             is_reset: kind == RESET,
+            clears_first: kind == CLEARS_FIRST,
             run: input.number()?,
             generation: input.number()?,
             requests: input.number()?,
@@ -126,6 +161,7 @@ impl Load {
             revision: input.number()?,
             cursor: LeaseId(input.number()?.cast_signed()),
             renumbered: input.number()?,
+            kept_rows: if kind == CLEARS_FIRST { input.number()? } else { 0 },
         })
     }
 }
@@ -135,6 +171,12 @@ impl Load {
 pub fn generation(state: &State, protocol: ProtocolId) -> Option<u64> {
     let load = Load::of(state, protocol);
     (!load.phase.is_closed()).then_some(load.generation)
+}
+
+/// Whether a load has cleared the protocol, and is not committed. Only a command can end that.
+#[must_use]
+pub fn is_cleared(state: &State, protocol: ProtocolId) -> bool {
+    Load::of(state, protocol).phase.is_cleared()
 }
 
 /// A lease of the backup.

@@ -11,15 +11,18 @@
 //!            5 discard  run (8)
 //!            6 step     bytes that it may write (8)
 //!            7 reset    run (8)
+//!            8 as begin, for a load that clears first
+//!            9 as stage, for such a load, and exempt from the quota
+//!           10 whether the cluster can clear first
 //! answer   a refusal, or 5, the load, rows that are left to handle (8)
 //! ```
 
 use axum::body::Bytes;
 use node::ProtocolId;
-use state::{Row, TableId};
+use state::{Row, State, TableId};
 
 use super::ROWS_PER_REQUEST;
-use super::record::{Load, StagedLease};
+use super::record::{Load, StagedLease, is_cleared};
 use crate::live::request::{FORMAT, Input, Reply, UNREADABLE, put_counted};
 
 const TASK: u8 = 4;
@@ -32,6 +35,9 @@ const COMMIT: u8 = 4;
 const DISCARD: u8 = 5;
 const STEP: u8 = 6;
 const RESET: u8 = 7;
+const CLEAR: u8 = 8;
+const REFILL: u8 = 9;
+const CAN_CLEAR: u8 = 10;
 
 const LEASE: u8 = 1;
 const ROW: u8 = 2;
@@ -41,6 +47,8 @@ const ROW: u8 = 2;
 pub(super) enum Request<'a> {
     Status,
     Begin { run: u64, may_replace: bool, revision: u64 },
+    Clear { run: u64, may_replace: bool, revision: u64 },
+    CanClear,
     Stage { run: u64, number: u64, items: &'a [u8] },
     Commit { run: u64, items: u64 },
     Discard { run: u64 },
@@ -68,19 +76,32 @@ pub(in crate::live) fn is_load(request: &[u8]) -> bool {
 
 /// Whether a request must pass a full quota: a load that was committed or given up must end. Staging has paid for its rows.
 pub(in crate::live) fn is_essential(request: &[u8]) -> bool {
-    matches!(request, [FORMAT, _, TASK, COMMIT | DISCARD | STEP | RESET, ..])
+    matches!(request, [FORMAT, _, TASK, COMMIT | DISCARD | STEP | RESET | CLEAR | REFILL, ..])
+}
+
+/// The same request with an exemption from the quota, if it stages rows for a cleared protocol.
+#[must_use]
+pub fn beyond_quota(state: &State, request: &[u8]) -> Option<Bytes> {
+    match request {
+        [FORMAT, protocol, TASK, STAGE, fields @ ..] if is_cleared(state, ProtocolId(*protocol)) => {
+            Some([&[FORMAT, *protocol, TASK, REFILL], fields].concat().into())
+        }
+        _ => None,
+    }
 }
 
 /// The protocol whose load this request begins, if it begins one.
 #[must_use]
 pub fn begun_by(request: &[u8]) -> Option<ProtocolId> {
-    Request::read(request).and_then(|(protocol, request)| matches!(request, Request::Begin { .. }).then_some(protocol))
+    let (protocol, request) = Request::read(request)?;
+    matches!(request, Request::Begin { .. } | Request::Clear { .. }).then_some(protocol)
 }
 
 /// See [`crate::live::audited`].
 pub(in crate::live) fn audited(request: &[u8]) -> Option<(ProtocolId, &'static str)> {
     match Request::read(request)? {
         (protocol, Request::Begin { .. }) => Some((protocol, "begin load")),
+        (protocol, Request::Clear { .. }) => Some((protocol, "clear for a load")),
         (protocol, Request::Commit { .. }) => Some((protocol, "commit load")),
         (protocol, Request::Reset { .. }) => Some((protocol, "delete for a new import")),
         (protocol, Request::Discard { .. }) => Some((protocol, "discard load")),
@@ -96,6 +117,10 @@ impl<'a> Request<'a> {
             Request::Begin { run, may_replace, revision } => {
                 with(BEGIN, &[&run.to_le_bytes(), &[u8::from(may_replace)], &revision.to_le_bytes()])
             }
+            Request::Clear { run, may_replace, revision } => {
+                with(CLEAR, &[&run.to_le_bytes(), &[u8::from(may_replace)], &revision.to_le_bytes()])
+            }
+            Request::CanClear => with(CAN_CLEAR, &[]),
             Request::Stage { run, number, items } => with(STAGE, &[&run.to_le_bytes(), &number.to_le_bytes(), items]),
             Request::Commit { run, items } => with(COMMIT, &[&run.to_le_bytes(), &items.to_le_bytes()]),
             Request::Discard { run } => with(DISCARD, &[&run.to_le_bytes()]),
@@ -110,7 +135,9 @@ impl<'a> Request<'a> {
         let request = match *kind {
             STATUS => Request::Status,
             BEGIN => Request::Begin { run: input.number()?, may_replace: input.flag()?, revision: input.number()? },
-            STAGE => {
+            CLEAR => Request::Clear { run: input.number()?, may_replace: input.flag()?, revision: input.number()? },
+            CAN_CLEAR => Request::CanClear,
+            STAGE | REFILL => {
                 Request::Stage { run: input.number()?, number: input.number()?, items: std::mem::take(&mut input.0) }
             }
             COMMIT => Request::Commit { run: input.number()?, items: input.number()? },

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::ROWS_PER_REQUEST;
 use super::cutover::numbers;
-use super::decide::GIVEN_UP;
+use super::decide::{CANNOT_CLEAR, GIVEN_UP};
 use super::record::{ROW_PREFIX_BYTES, StagedLease};
 use super::request::{Item, Report, Request};
 use crate::live::Target;
@@ -35,6 +35,15 @@ pub struct Source<'a> {
     pub protocol: ProtocolId,
     /// Its tables.
     pub tables: &'a [TableSpec],
+}
+
+/// What a load may do to the present data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Mode {
+    /// It may replace data of clients.
+    pub may_replace: bool,
+    /// It removes them before it sends a row. The caller has saved them.
+    pub clears_first: bool,
 }
 
 /// How far a load is.
@@ -126,6 +135,16 @@ pub fn check_row_sizes(source: &Source<'_>, request_bytes: usize) -> Result<(), 
     ))
 }
 
+/// Checks that all members can take a load that clears first.
+///
+/// # Errors
+/// They cannot, or have no leader for long.
+pub async fn check_clearing(target: &dyn Target, protocol: ProtocolId) -> Result<(), String> {
+    let answer = until_answered(target, &Request::CanClear.encode(protocol)).await?;
+    // An older leader cannot read the request.
+    Report::read(&answer).map(drop).map_err(|_| CANNOT_CLEAR.to_owned())
+}
+
 /// Replaces the protocol's data in the ensemble. `request_bytes` is `limits.request_bytes` of the members.
 ///
 /// # Errors
@@ -133,7 +152,7 @@ pub fn check_row_sizes(source: &Source<'_>, request_bytes: usize) -> Result<(), 
 pub async fn load(
     target: &dyn Target,
     source: &Source<'_>,
-    may_replace: bool,
+    mode: Mode,
     request_bytes: usize,
     show: &mut (dyn FnMut(Progress) + Send),
 ) -> Result<Loaded, String> {
@@ -142,7 +161,7 @@ pub async fn load(
     let batch_bytes = BATCH_BYTES.min(request_bytes / 2);
     let mut sender =
         Sender { target, source, show, run, batch_bytes, total, requests: 0, sent: 0, items: Vec::new(), waiting: 0 };
-    let committed = match sender.stage(may_replace).await {
+    let committed = match sender.stage(mode).await {
         Ok(()) => sender.ask_for_outcome(Request::Commit { run, items: total }).await?,
         Err(why) => Err(why),
     };
@@ -163,7 +182,8 @@ pub async fn load(
 pub async fn load_nothing(target: &dyn Target, protocol: &dyn Protocol, request_bytes: usize) -> Result<(), String> {
     let tables = protocol.tables();
     let source = Source { state: &State::new(tables), protocol: protocol.id(), tables };
-    load(target, &source, true, request_bytes, &mut |_| ()).await.map(drop)
+    let mode = Mode { may_replace: true, clears_first: false };
+    load(target, &source, mode, request_bytes, &mut |_| ()).await.map(drop)
 }
 
 /// Deletes the protocol's data and its import, so that a new live import can begin.
@@ -221,12 +241,33 @@ impl Sender<'_> {
         Ok(Report::read(&answer.map_err(unknown)?))
     }
 
-    async fn stage(&mut self, may_replace: bool) -> Result<(), String> {
-        let source = self.source;
-        let begin = Request::Begin { run: self.run, may_replace, revision: source.state.revision() };
-        while self.ask(begin.encode(source.protocol)).await?.load.run != self.run {
+    /// Begins the load, and waits until the members take its rows.
+    async fn begin(&mut self, Mode { may_replace, clears_first }: Mode) -> Result<(), String> {
+        let run = self.run;
+        let revision = self.source.state.revision();
+        let mut request = if clears_first {
+            Request::Clear { run, may_replace, revision }
+        } else {
+            Request::Begin { run, may_replace, revision }
+        };
+        loop {
+            let load = self.ask(request.encode(self.source.protocol)).await?.load;
+            if load.run == run && !load.phase.has_steps() {
+                return Ok(());
+            }
+
+            if load.run == run {
+                request = Request::Status;
+            } else if matches!(request, Request::Status) {
+                return Err(CAME_BETWEEN.to_owned());
+            }
             sleep(PAUSE).await;
         }
+    }
+
+    async fn stage(&mut self, mode: Mode) -> Result<(), String> {
+        let source = self.source;
+        self.begin(mode).await?;
         for lease in source.leases() {
             self.add(Item::Lease(lease)).await?;
         }
@@ -266,7 +307,7 @@ impl Sender<'_> {
             if report.load.run != self.run {
                 return Err(CAME_BETWEEN.to_owned());
             }
-            if !report.load.phase.is_closed() {
+            if !report.load.phase.is_closed() || report.load.phase.is_cleared() {
                 return Err(GIVEN_UP.to_owned());
             }
             (self.show)(Progress { is_committed: true, done: total.saturating_sub(report.rows_left), total });

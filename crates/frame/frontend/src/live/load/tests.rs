@@ -50,7 +50,20 @@ impl Protocol for Keys {
 
 struct Rules;
 
-impl LoadRules for Rules {}
+/// The row of this key never becomes smaller.
+const COUNTER: &[u8] = b"counter";
+
+const CLEARING: Mode = Mode { may_replace: true, clears_first: true };
+
+impl LoadRules for Rules {
+    fn merges(&self, _: TableId, key: &[u8]) -> bool {
+        key == COUNTER
+    }
+
+    fn merge(&self, _: TableId, _: &[u8], present: &[u8], loaded: Option<&[u8]>) -> Option<Vec<u8>> {
+        Some(present.max(loaded.unwrap_or_default()).to_vec())
+    }
+}
 
 fn imports() -> LiveImport {
     LiveImport::new(&[Arc::new(Keys(OWN)), Arc::new(Keys(OTHER))]).with_rules(OWN, &Rules)
@@ -129,8 +142,12 @@ impl Leader {
     }
 
     async fn load(&self, backup: &State, may_replace: bool) -> Result<Loaded, String> {
+        self.load_as(backup, Mode { may_replace, clears_first: false }).await
+    }
+
+    async fn load_as(&self, backup: &State, mode: Mode) -> Result<Loaded, String> {
         let source = Source { state: backup, protocol: OWN, tables: Keys(OWN).tables() };
-        load(self, &source, may_replace, 200_000, &mut |_| {}).await
+        load(self, &source, mode, 200_000, &mut |_| {}).await
     }
 }
 
@@ -279,4 +296,86 @@ fn rows_that_could_not_be_placed_and_cut_orders_are_refused_before_the_commit() 
     }
     assert!(request::Report::read(&leader.decide(&Request::Commit { run: 9, items: 1 }.encode(OWN))).is_err());
     assert_eq!(leader.state().hash(), hash);
+}
+
+fn put_counters(state: &mut State, value: u8) {
+    write(state, |transaction| {
+        for table in &SPECS[..2] {
+            transaction.put(table.id, COUNTER, &[value], LeaseId::NONE);
+        }
+    });
+}
+
+/// Keys and values, and whether each has a lease that exists.
+fn contents(state: &State) -> Vec<(Vec<u8>, Vec<u8>, bool)> {
+    let content = |(key, row): (Vec<u8>, Row)| (key, row.value().to_vec(), state.lease(row.lease()).is_some());
+    rows(state, OWN).into_iter().map(content).collect()
+}
+
+/// All states of a load that clears first, from the old data on, and its backup.
+async fn clearing_states() -> (Vec<State>, State) {
+    let mut old = filled("a", 2100, 10_000);
+    put_counters(&mut old, 9);
+    put(&mut old, OWN, "later than the counter", 0);
+    put(&mut old, OTHER, "neighbour", 6);
+    let mut backup = filled("b", 2100, 10_000);
+    put_counters(&mut backup, 3);
+    let leader = Leader::new(old);
+    assert_eq!(leader.load_as(&backup, CLEARING).await.unwrap().renumbered_leases, 1050);
+    (leader.0.into_inner().unwrap(), backup)
+}
+
+#[tokio::test]
+async fn a_load_that_clears_first_holds_one_copy_and_a_repeat_ends_it_from_each_state() {
+    let (states, backup) = clearing_states().await;
+    let old = &states[0];
+    let mut expected = backup.clone();
+    put_counters(&mut expected, 9);
+    assert_eq!(contents(states.last().unwrap()), contents(&expected));
+
+    for state in &states[1..states.len() - 1] {
+        let phase = Load::of(state, OWN).phase;
+        assert!(generation(state, OWN).is_none() && state.compacted_of(table(OWN)) > old.revision(), "{phase:?}");
+        assert!(
+            state.bytes() < old.bytes() + old.bytes() / 4,
+            "{} of {} bytes in {phase:?}",
+            state.bytes(),
+            old.bytes()
+        );
+        assert_eq!(finish_in_backup(&imports(), &mut state.clone(), OWN).is_err(), is_cleared(state, OWN));
+
+        // The repeat needs no flag. Neither its predecessor's last request nor the leader opens the protocol.
+        let leader = Leader::new(state.clone());
+        leader.submit(Request::Discard { run: Load::of(state, OWN).run }.encode(OWN)).await.unwrap();
+        assert_eq!(is_cleared(&leader.state(), OWN), is_cleared(state, OWN));
+        leader.load(&backup, !is_cleared(state, OWN)).await.unwrap();
+        let end = leader.state();
+        assert!(contents(&end) == contents(&expected) && generation(&end, OWN).is_some(), "from {phase:?} on");
+        assert_eq!(end.get(SPECS[1].id, COUNTER).unwrap().value(), [9]);
+        assert_eq!((rows(&end, OTHER), end.lease_count()), (rows(old, OTHER), 1051));
+        assert!(leases(old, OWN).iter().all(|(id, _)| end.lease(*id).is_none()) || !is_cleared(state, OWN));
+    }
+}
+
+#[tokio::test]
+async fn a_reset_places_no_row_of_an_unfinished_load() {
+    let (states, _) = clearing_states().await;
+    let leader = Leader::new(states.into_iter().rfind(|state| is_cleared(state, OWN)).unwrap());
+    assert!(staged_count(&leader.state(), OWN) > 0);
+    reset(&leader, OWN).await.unwrap();
+    let end = leader.state();
+    assert!(rows(&end, OWN).is_empty() && leases(&end, OWN).is_empty() && generation(&end, OWN).is_some());
+}
+
+#[test]
+fn nothing_is_cleared_without_replace_or_beside_older_members() {
+    for (may_replace, version, refusal) in [(false, 12, decide::HOLDS_DATA), (true, 11, decide::CANNOT_CLEAR)] {
+        let mut state = filled("old", 3, 10);
+        let hash = state.hash();
+        let answer = write(&mut state, |transaction| {
+            transaction.set_peer_protocol(version);
+            imports().prepare(&CONTEXT, transaction, &Request::Clear { run: 9, may_replace, revision: 1 }.encode(OWN))
+        });
+        assert_eq!((request::Report::read(&answer).unwrap_err().as_str(), state.hash()), (refusal, hash));
+    }
 }

@@ -69,7 +69,8 @@ async fn member_with(state: &State, keys: &[(&str, &str)]) -> Member {
     let accounts = protocol.tables().iter().find(|table| table.name == "nacos_accounts").unwrap();
     let source = load::Source { state, protocol: protocol.id(), tables: std::slice::from_ref(accounts) };
     let loaded = async {
-        within(load::load(&leader, &source, true, 1 << 20, &mut |_| {})).await.unwrap();
+        let mode = load::Mode { may_replace: true, clears_first: false };
+        within(load::load(&leader, &source, mode, 1 << 20, &mut |_| {})).await.unwrap();
     };
     tokio::select! {
         () = load::finish_loads(&leader.0, std::slice::from_ref(&source.protocol)) => panic!("the member has stopped"),

@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use log::{Storage, crash_site};
 use raft::{Index, LogId, Membership, SnapshotMeta};
-use state::snapshot::{Check, Restore, TableSize};
+use state::snapshot::{Check, Outline, Restore, TableSize, Visit};
 use state::{State, TableSpec};
 
 use super::file::{Blocks, Checking, Loading, at, encode_head, is_damage, refused};
@@ -472,18 +472,21 @@ pub fn load_stream(source: &mut dyn io::Read, specs: &[TableSpec]) -> io::Result
     Ok((blocks.meta, restore.finish().map_err(refused)?))
 }
 
-/// Checks a snapshot in a stream, with memory for one block.
+/// Checks a snapshot in a stream, with memory for one block, and shows its live rows to `visit`.
 ///
 /// # Errors
 /// The read fails, or the snapshot is corrupt.
-pub fn check_stream(source: &mut dyn io::Read) -> io::Result<SnapshotMeta> {
+pub fn check_stream(
+    source: &mut dyn io::Read,
+    specs: &[TableSpec],
+    visit: Visit<'_>,
+) -> io::Result<(SnapshotMeta, Outline)> {
     let mut blocks = Blocks::begin(source)?;
     let mut check = Check::default();
     while let Some((begin, block)) = blocks.follow(source)? {
-        check.push(block).map_err(|problem| at(begin, &problem))?;
+        check.push_visiting(block, visit).map_err(|problem| at(begin, &problem))?;
     }
-    check.finish().map_err(refused)?;
-    Ok(blocks.meta)
+    Ok((blocks.meta, check.outline(specs).map_err(refused)?))
 }
 
 /// Encodes a snapshot file, piece by piece.
