@@ -274,21 +274,27 @@ fn a_cleared_protocol_stays_closed_until_the_command_is_repeated() {
     assert!(keys(&member) == saved_keys && !saved.exists());
 }
 
+/// The peak memory of `snapshot save` and of `snapshot verify` for the member's present data, in KiB.
+fn peaks(member: &Member, file: &Path) -> [u64; 2] {
+    let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True); \
+                   print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
+    [&["save", "--admin", &member.admin][..], &["verify"]].map(|task| {
+        let mut command = Command::new("python3");
+        command.args(["-c", measure]).arg(binary()).arg("snapshot").args(task).arg(file);
+        let told = output_of(&mut command, "").unwrap();
+        assert!(told.contains("OK, revision"), "{told}");
+        told.lines().last().unwrap().parse().unwrap()
+    })
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_is_saved_and_verified_in_less_memory_than_it_holds() {
+async fn a_file_is_saved_and_verified_without_holding_its_data() {
     let ensemble = Ensemble::start(1).unwrap();
     let member = &ensemble.members()[0];
+    let small = peaks(member, &ensemble.data().join("small"));
     fill(&member.etcd, Fill { keys: 10_000, value: 10_000 }).await.unwrap();
-    let file = ensemble.data().join("backup");
-    for task in [&["save", "--admin", &member.admin][..], &["verify"]] {
-        let mut command = Command::new("python3");
-        let measure = "import resource, subprocess, sys; subprocess.run(sys.argv[1:], check=True); \
-                       print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
-        command.args(["-c", measure]).arg(binary()).arg("snapshot").args(task).arg(&file);
-        let told = output_of(&mut command, "").unwrap();
-        let peak_kibibytes: u64 = told.lines().last().unwrap().parse().unwrap();
-        assert!(peak_kibibytes < 100_000 && told.contains("OK, revision"), "{task:?}: {told}");
-    }
+    let large = peaks(member, &ensemble.data().join("large"));
+    assert!(large.iter().zip(small).all(|(large, small)| *large < small + 50_000), "{small:?} and {large:?} KiB");
 }
 
 mod slow {
