@@ -39,12 +39,13 @@ use state::{State, TableId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+pub use self::digests::Firing;
 use self::dispatcher::{Dispatcher, LargeRevision};
 pub use self::guard::Guards;
 pub use self::mailbox::{Mailbox, Watched};
 pub use self::notice::Notice;
 use self::queue::Capacity;
-pub use self::queue::Delivery;
+pub use self::queue::{Delivery, Loss};
 pub use state::interest::Interest;
 
 /// The watches of all protocols. A running member drives it from a task, and the simulator calls [`Hub::dispatch`].

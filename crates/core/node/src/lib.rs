@@ -42,7 +42,7 @@ pub use activity::{
 };
 pub use departure::spawn_for_client;
 pub use handle::{Changed, Handle, Renewed, Reply};
-pub use hub::{Delivery, Guards, Hub, Interest, Mailbox, Notice, Watched};
+pub use hub::{Delivery, Firing, Guards, Hub, Interest, Loss, Mailbox, Notice, Watched};
 pub use inspect::{ChangeLine, EntryLine, LogLine, LogSummary, inspect_log};
 pub use log::sites as crash_sites;
 pub use member::EntryTrace;

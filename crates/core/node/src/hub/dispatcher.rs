@@ -187,6 +187,7 @@ fn deliver(
             }
             work_before = *work;
         } else if large == LargeRevision::Leave && *work - work_before >= STEP_WORK {
+            registry.abandon(due);
             return Some(revision);
         }
         *work += 1 + registry.collect(&change, &mut due, &mut unguarded);

@@ -3,12 +3,14 @@
 //! The owner names each watch by a *token*. A watch whose changes do not fit is *lost*: see [`Delivery::Lost`].
 
 use std::future::poll_fn;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::task::Poll;
 
-use state::{Interest, TableId};
+use state::{Interest, State, TableId};
 
+use super::digests::{DigestWatch, Firing};
 use super::queue::{Delivery, MailboxId, Queue};
 use super::registry::Registry;
 use super::{Guards, Hub, groups};
@@ -77,17 +79,38 @@ impl Mailbox {
     }
 
     /// [`Mailbox::watch`] for the rows of `tables` whose keys have this *digest* (a hash), which is also the token.
-    /// Such a watch takes about 48 bytes.
+    /// Such a watch takes about 56 bytes.
     ///
     /// Different keys can have the same digest, so the owner checks the key of each change. The tables belong to one
     /// protocol, and all its mailboxes name the same `digest_of`. The hub's task calls that, so it must not panic.
     ///
     /// # Panics
     /// If `tables` is empty.
-    pub fn watch_digest(&self, tables: &[TableId], digest: u64, digest_of: fn(TableId, &[u8]) -> u64) -> Watched {
+    pub fn watch_digest(
+        &self,
+        tables: &[TableId],
+        digest: u64,
+        firing: Firing,
+        digest_of: fn(TableId, &[u8]) -> u64,
+    ) -> Watched {
         self.register(tables[0].group(), digest, |registry| {
-            registry.watch_digest(self.id, &self.queue, tables, digest, digest_of);
+            registry.watch_digest(self.id, &self.queue, digest, DigestWatch::new(tables, firing), digest_of);
         })
+    }
+
+    /// Takes the newest view, for a read of the rows with these digests in the protocol of `table`. Their watches get
+    /// the first changes after that view, even if they [have fired](Firing::Once) or still fire for earlier ones.
+    pub fn renew<V: Deref<Target = State>>(
+        &self,
+        table: TableId,
+        digests: &[u64],
+        newest_view: impl FnOnce() -> Arc<V>,
+    ) -> Arc<V> {
+        // The lock keeps the hub from passing the view before it knows of the renewal.
+        let mut registry = self.hub.dispatchers[table.group()].lock();
+        let view = newest_view();
+        registry.renew_after(view.revision(), self.id, digests);
+        view
     }
 
     fn register(&self, group: usize, token: u64, insert: impl FnOnce(&mut Registry)) -> Watched {

@@ -40,7 +40,20 @@ pub enum Delivery {
         token: u64,
         /// The first revision that was not delivered to it.
         from_revision: u64,
+        /// The reason.
+        cause: Loss,
     },
+}
+
+/// The reason why a watch is [lost](Delivery::Lost).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loss {
+    /// Its mailbox holds `limits.mailbox_changes` changes.
+    Changes,
+    /// Its mailbox, or all of the protocol, hold their share of `limits.client_memory_bytes`.
+    Bytes,
+    /// A compaction or a snapshot has removed changes before the hub read them.
+    Gap,
 }
 
 /// Identifies a mailbox. The lowest bit says whether the mailbox takes large values, which saves a field in the index
@@ -104,7 +117,7 @@ impl Batch {
 
 enum Item {
     Changes { group: usize, revision: u64, batch: Batch },
-    Lost { token: u64, from_revision: u64 },
+    Lost { token: u64, from_revision: u64, cause: Loss },
 }
 
 /// The part of a mailbox that the hub fills.
@@ -146,12 +159,15 @@ impl Queue {
         revision: u64,
         batch: Batch,
         capacity: Capacity,
-    ) -> Result<Option<Waker>, Batch> {
+    ) -> Result<Option<Waker>, (Batch, Loss)> {
         let mut content = self.lock();
         let changes = content.changes + batch.changes.len();
         let bytes = content.bytes + batch.bytes();
-        if bytes > capacity.bytes || (content.changes > 0 && changes > capacity.changes) {
-            return Err(batch);
+        if bytes > capacity.bytes {
+            return Err((batch, Loss::Bytes));
+        }
+        if content.changes > 0 && changes > capacity.changes {
+            return Err((batch, Loss::Changes));
         }
         content.changes = changes;
         content.bytes = bytes;
@@ -160,9 +176,9 @@ impl Queue {
     }
 
     /// Queues a [`Delivery::Lost`] for each pair of token and first missed revision.
-    pub(super) fn push_lost(&self, resume_points: impl Iterator<Item = (u64, u64)>) {
+    pub(super) fn push_lost(&self, resume_points: impl Iterator<Item = (u64, u64)>, cause: Loss) {
         let mut content = self.lock();
-        content.items.extend(resume_points.map(|(token, from_revision)| Item::Lost { token, from_revision }));
+        content.items.extend(resume_points.map(|(token, from_revision)| Item::Lost { token, from_revision, cause }));
         wake(content);
     }
 
@@ -185,12 +201,13 @@ impl Queue {
                     }
                 }
                 // A `Lost` with an earlier revision replaces this one.
-                Item::Lost { token, from_revision }
+                Item::Lost { token, from_revision, .. }
                     if resume_points.get(&token).is_some_and(|place| *place <= from_revision) => {}
                 item => content.items.push_back(item),
             }
         }
-        content.items.extend(resume_points.iter().map(|(&token, &from_revision)| Item::Lost { token, from_revision }));
+        let lost = |(&token, &from_revision)| Item::Lost { token, from_revision, cause: Loss::Bytes };
+        content.items.extend(resume_points.iter().map(lost));
         wake(content);
         freed
     }
@@ -204,7 +221,7 @@ impl Queue {
                 free(group, batch.list_bytes());
                 Delivery::Changes { revision, changes: batch.changes }
             }
-            Item::Lost { token, from_revision } => Delivery::Lost { token, from_revision },
+            Item::Lost { token, from_revision, cause } => Delivery::Lost { token, from_revision, cause },
         })
     }
 

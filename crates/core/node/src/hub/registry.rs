@@ -13,10 +13,10 @@ use std::task::Waker;
 use state::interest::{Interest, InterestIndex};
 use state::{ChangeRef, Row, TableId};
 
-use super::digests::{DigestIndex, DigestOf};
+use super::digests::{DigestIndex, DigestOf, DigestWatch};
 use super::guard::Unguarded;
 use super::notice::{Held, Notice};
-use super::queue::{Batch, Capacity, MailboxId, Queue};
+use super::queue::{Batch, Capacity, Loss, MailboxId, Queue};
 use super::waking::ReaderWaker;
 
 /// A mailbox up to this size is never emptied to make room for others.
@@ -24,6 +24,9 @@ const SMALL_MAILBOX_BYTES: usize = 4096;
 
 /// See [`Mailbox::without_large_values`](super::Mailbox::without_large_values).
 const LARGE_VALUE_BYTES: usize = 256;
+
+/// Passing over this many spent watches costs about as much as queueing a change for one watch.
+const SKIPS_PER_WATCH: usize = 16;
 
 /// The watches and mailboxes of one protocol.
 pub(super) struct Registry {
@@ -131,13 +134,19 @@ impl Registry {
         &mut self,
         mailbox: MailboxId,
         queue: &Arc<Queue>,
-        tables: &[TableId],
         digest: u64,
+        watch: DigestWatch,
         digest_of: DigestOf,
     ) {
         self.unwatch(mailbox, digest);
-        self.digests.insert(mailbox, tables, digest, digest_of);
+        self.digests.insert(mailbox, digest, watch, digest_of);
         self.subscription(mailbox, queue).digests.insert(digest);
+    }
+
+    /// See [`Mailbox::renew`](super::Mailbox::renew).
+    pub(super) fn renew_after(&mut self, revision: u64, mailbox: MailboxId, digests: &[u64]) {
+        digests.iter().for_each(|digest| self.digests.renew_after(revision, mailbox, *digest));
+        self.digests.pass(self.dispatched);
     }
 
     fn subscription(&mut self, mailbox: MailboxId, queue: &Arc<Queue>) -> &mut Subscription {
@@ -168,7 +177,7 @@ impl Registry {
         subscription.watches.is_empty() && subscription.digests.is_empty() && self.mailboxes.remove(&mailbox).is_some()
     }
 
-    /// Adds a change to the batches of the mailboxes that it concerns. Returns the number of their watches.
+    /// Adds a change to the batches of the mailboxes that it concerns. Returns the work, in watches.
     pub(super) fn collect(&mut self, change: &ChangeRef<'_>, due: &mut Due, unguarded: &mut Unguarded<'_>) -> usize {
         let is_large = |row: &Row| row.value().len() > LARGE_VALUE_BYTES;
         let mut notices = [None, None];
@@ -191,16 +200,24 @@ impl Registry {
             watches += 1;
         };
         self.index.matching(change.table, change.key, |&(mailbox, token)| visit(mailbox, token));
-        self.digests.matching(change.table, change.key, visit);
+        self.digests.pass(due.revision - 1);
+        let skipped = self.digests.matching(change, visit);
         unguarded.note(change, &notices);
         drop(notices);
         for mailbox in full {
-            self.lose(mailbox, due.remove(mailbox).resume_points(due.revision));
+            self.lose(mailbox, due.remove(mailbox).resume_points(due.revision), Loss::Bytes);
         }
         if watches > 0 {
             self.make_room(due);
         }
-        watches
+        watches + skipped / SKIPS_PER_WATCH
+    }
+
+    /// Drops the part of a revision that was collected. The watches that it has spent must get its changes later.
+    pub(super) fn abandon(&mut self, due: Due) {
+        for (mailbox, batch) in due.batches {
+            batch.resume_points(due.revision).into_keys().for_each(|token| self.digests.renew(mailbox, token));
+        }
     }
 
     /// Puts a whole revision into the mailboxes.
@@ -215,9 +232,9 @@ impl Registry {
             // Only the watches in this batch are lost. The mailbox's other watches continue.
             match queue.push(self.group, due.revision, batch, self.capacity) {
                 Ok(reader) => self.readers.extend(reader),
-                Err(batch) => {
+                Err((batch, cause)) => {
                     self.held.free(batch.list_bytes());
-                    self.lose(mailbox, batch.resume_points(due.revision));
+                    self.lose(mailbox, batch.resume_points(due.revision), cause);
                 }
             }
         }
@@ -232,7 +249,7 @@ impl Registry {
         for subscription in self.mailboxes.values_mut() {
             let tokens =
                 std::mem::take(&mut subscription.watches).into_keys().chain(std::mem::take(&mut subscription.digests));
-            subscription.queue.push_lost(tokens.map(|token| (token, from_revision)));
+            subscription.queue.push_lost(tokens.map(|token| (token, from_revision)), Loss::Gap);
         }
         self.index = InterestIndex::new();
         self.digests = DigestIndex::default();
@@ -266,8 +283,8 @@ impl Registry {
     }
 
     /// Ends watches, given by token and first missed revision, and notifies their owner.
-    fn lose(&mut self, mailbox: MailboxId, resume_points: BTreeMap<u64, u64>) {
+    fn lose(&mut self, mailbox: MailboxId, resume_points: BTreeMap<u64, u64>, cause: Loss) {
         resume_points.keys().for_each(|token| self.unwatch(mailbox, *token));
-        self.mailboxes[&mailbox].queue.push_lost(resume_points.into_iter());
+        self.mailboxes[&mailbox].queue.push_lost(resume_points.into_iter(), cause);
     }
 }

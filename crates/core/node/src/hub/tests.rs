@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::{History, LeaseId, State, TableId, TableSpec};
 
-use super::dispatcher::STEP_WORK;
-use super::{Delivery, Hub, Interest, Mailbox};
+use super::dispatcher::{LargeRevision, STEP_WORK};
+use super::{Delivery, Firing, Hub, Interest, Loss, Mailbox};
 
 const TABLE: TableId = TableId(0x10);
 const CAPACITY: usize = 3;
@@ -52,7 +52,7 @@ impl Fixture {
                         all.push((revision, token, Some(String::from_utf8_lossy(&change.key).into_owned())));
                     }
                 }
-                Delivery::Lost { token, from_revision } => all.push((from_revision, token, None)),
+                Delivery::Lost { token, from_revision, .. } => all.push((from_revision, token, None)),
             }
         }
         all
@@ -441,10 +441,10 @@ fn length_digest(_: TableId, key: &[u8]) -> u64 {
 fn a_digest_watch_gets_the_rows_of_its_tables_until_it_is_replaced_or_ends() {
     let mut fixture = Fixture::new();
     fixture.mailbox.unwatch(BUSY);
-    fixture.mailbox.watch_digest(&[TABLE], QUIET, length_digest);
+    fixture.mailbox.watch_digest(&[TABLE], QUIET, Firing::Always, length_digest);
     let other = fixture.hub.mailbox();
-    other.watch_digest(&[TABLE], QUIET, length_digest);
-    other.watch_digest(&[TableId(0x11)], QUIET, length_digest);
+    other.watch_digest(&[TABLE], QUIET, Firing::Always, length_digest);
+    other.watch_digest(&[TableId(0x11)], QUIET, Firing::Always, length_digest);
     let revision = fixture.put(&["ab", "quiet"]);
     assert_eq!(fixture.hub.waiting(TABLE), 1);
     assert_eq!(fixture.taken(), [(revision, QUIET, Some("ab".to_owned()))]);
@@ -459,7 +459,7 @@ fn a_digest_watch_gets_the_rows_of_its_tables_until_it_is_replaced_or_ends() {
 fn a_digest_watch_learns_of_a_full_mailbox_and_of_a_gap_in_the_history() {
     let mut fixture = Fixture::new();
     for token in [BUSY, QUIET] {
-        fixture.mailbox.watch_digest(&[TABLE], token, length_digest);
+        fixture.mailbox.watch_digest(&[TABLE], token, Firing::Always, length_digest);
     }
     let revisions = ["a", "b", "c", "d", "e"].map(|key| fixture.put(&[key]));
     assert_eq!(fixture.taken().split_off(CAPACITY), [(revisions[CAPACITY], BUSY, None)]);
@@ -467,4 +467,66 @@ fn a_digest_watch_learns_of_a_full_mailbox_and_of_a_gap_in_the_history() {
     fixture.hub.dispatchers[TABLE.group()].lock().lose_all(next);
     fixture.put(&["ab"]);
     assert_eq!(fixture.taken(), [(next, QUIET, None)]);
+}
+
+/// A mailbox whose only watch fires once, for the keys of one byte.
+fn firing_once() -> Fixture {
+    let fixture = Fixture::new();
+    fixture.mailbox.unwatch(QUIET);
+    fixture.mailbox.watch_digest(&[TABLE], BUSY, Firing::Once, length_digest);
+    fixture
+}
+
+#[test]
+fn a_watch_that_fires_once_gets_the_first_put_and_the_first_deletion_of_a_burst() {
+    let mut fixture = firing_once();
+    let first = fixture.put(&["a"; 100]);
+    for _ in 0..100 {
+        fixture.put(&["a"]);
+        let mut transaction = fixture.state.begin(1);
+        transaction.delete(TABLE, b"a");
+        transaction.finish().expect("a row changed");
+    }
+    fixture.hub.dispatch(&fixture.state);
+    assert_eq!(counts(&fixture.mailbox), [(first, Some(1)), (first + 2, Some(1))]);
+}
+
+#[test]
+fn a_renewed_watch_gets_the_first_change_after_its_read_wherever_the_hub_is() {
+    for dispatched in 0..=3 {
+        let mut fixture = firing_once();
+        let first = fixture.state.revision() + 1;
+        for place in 0..3 {
+            fill(&mut fixture.state, TABLE, "", 1, 0);
+            if place < dispatched {
+                fixture.hub.dispatch(&fixture.state);
+            }
+        }
+        let read = fixture.mailbox.renew(TABLE, &[BUSY], || Arc::new(&fixture.state)).revision();
+        fixture.put(&["0"]);
+        fixture.put(&["0"]);
+        assert_eq!(counts(&fixture.mailbox), [(first, Some(1)), (read + 1, Some(1))], "{dispatched} dispatched");
+    }
+}
+
+#[test]
+fn a_revision_that_is_left_to_another_thread_spends_no_watch() {
+    let mut fixture = firing_once();
+    let huge = fill(&mut fixture.state, TABLE, "", STEP_WORK + 1, 0);
+    assert!(!fixture.hub.dispatchers[TABLE.group()].step(&fixture.state, LargeRevision::Leave));
+    fixture.hub.dispatch(&fixture.state);
+    assert_eq!(counts(&fixture.mailbox), [(huge, Some(1))]);
+}
+
+#[test]
+fn a_lost_watch_learns_which_limit_it_has_reached() {
+    for (value_bytes, limit) in [(1, Loss::Changes), (BYTES / 2, Loss::Bytes)] {
+        let mut fixture = Fixture::new();
+        for number in 0..=CAPACITY {
+            fill(&mut fixture.state, TABLE, &format!("busy/{number}"), 1, value_bytes);
+        }
+        fixture.hub.dispatch(&fixture.state);
+        let last = std::iter::from_fn(|| fixture.mailbox.try_recv()).last();
+        assert!(matches!(last, Some(Delivery::Lost { cause, .. }) if cause == limit), "{last:?}");
+    }
 }

@@ -313,7 +313,7 @@ impl<'d> Session<'d> {
         self.check_permissions();
         match delivery {
             Delivery::Changes { revision, changes } => self.stream.deliver(revision, changes),
-            Delivery::Lost { token, from_revision } => {
+            Delivery::Lost { token, from_revision, .. } => {
                 if let Some(opening) = self.stream.lost(token, from_revision) {
                     let live_from = self.announce(&opening);
                     self.stream.reopened(token, live_from);

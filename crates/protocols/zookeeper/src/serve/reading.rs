@@ -184,7 +184,7 @@ impl Client {
         }
         let subscriptions = self.watches().reserve(path, watch_type);
         self.update_subscriptions(subscriptions);
-        let view = self.shared().handle.view();
+        let view = self.view_for_watches([path]);
         self.settle(zxid(view.revision())).await;
         let found = self.read_node(&view, query, request).await;
         if found.as_ref().is_ok_and(|found| leaves_watch(request.wanted, found.built.code)) {
@@ -208,7 +208,7 @@ impl Client {
             let subscriptions = self.watches().reserve(&request.path, mark_of(request.wanted));
             self.update_subscriptions(subscriptions);
         }
-        let view = self.shared().handle.view();
+        let view = self.view_for_watches(watching.iter().map(|(_, request)| request.path.as_ref()));
         self.settle(zxid(view.revision())).await;
         let found = self.build(&view, query, &query.body).await;
         let codes = found.as_ref().map_or(&[][..], |found| &found.built.codes);

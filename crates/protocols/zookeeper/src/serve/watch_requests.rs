@@ -40,7 +40,7 @@ impl Client {
         for (watch_type, _, paths) in lists {
             self.reserve_all(watch_type, paths);
         }
-        let view = self.shared().handle.view();
+        let view = self.view_for_watches(lists.iter().flat_map(|(_, _, paths)| paths.iter().map(AsRef::as_ref)));
         self.settle(zxid(view.revision())).await;
         let tree = Tree(&view.state);
         let mut rested = Work::so_far();

@@ -2,9 +2,11 @@
 //! the events that changes make of them. It holds no mailbox and no socket; the connection carries out its subscription changes.
 //!
 //! Setting a watch takes two steps around a read. [`Watches::reserve`] names the interests to subscribe to; then the
-//! connection takes a view, lets every event up to it out, and reads; then [`Watches::set`] makes the watch count, or
+//! connection takes a view by [`renew`], lets every event up to it out, and reads; then [`Watches::set`] makes the watch count, or
 //! [`Watches::release`] gives up what was reserved. So a change that the read saw meets no watch yet, and one that it
 //! did not see meets the watch: each event comes exactly once, and after the reply that it is news to.
+//!
+//! If all watches of a path fire once, the mailbox gets only the first changes after each read. So a burst cannot fill it.
 
 mod acl_filter;
 mod change;
@@ -17,7 +19,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::{Interest, Mailbox, Notice};
+use node::{Firing, Handle, Interest, Mailbox, Notice, View};
 use state::TableId;
 
 pub(crate) use acl_filter::{ACCESS_LISTS, is_readable};
@@ -79,7 +81,7 @@ impl Selection {
 /// What the connection has to tell its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SubscriptionChange {
-    WatchDigest { digest: u64, tables: &'static [TableId] },
+    WatchDigest { digest: u64, tables: &'static [TableId], firing: Firing },
     Watch { token: u64, table: TableId, interest: Interest },
     Unwatch { token: u64 },
 }
@@ -87,8 +89,8 @@ pub(crate) enum SubscriptionChange {
 impl SubscriptionChange {
     pub(crate) fn apply(self, mailbox: &Mailbox) {
         match self {
-            SubscriptionChange::WatchDigest { digest, tables } => {
-                mailbox.watch_digest(tables, digest, token_of_row);
+            SubscriptionChange::WatchDigest { digest, tables, firing } => {
+                mailbox.watch_digest(tables, digest, firing, token_of_row);
             }
             SubscriptionChange::Watch { token, table, interest } => {
                 mailbox.watch(table, interest, token);
@@ -98,7 +100,13 @@ impl SubscriptionChange {
     }
 }
 
-/// The memory of a watched path, here and in the member's index, whatever its length. Its three trees take about 78 bytes, and more after removals.
+/// The view for a read that sets the reserved watches of these paths.
+pub(crate) fn renew<'p>(mailbox: &Mailbox, handle: &Handle, paths: impl IntoIterator<Item = &'p str>) -> Arc<View> {
+    let tokens: Vec<u64> = paths.into_iter().map(|path| digest_of_path(path).token).collect();
+    if tokens.is_empty() { handle.view() } else { mailbox.renew(NODES, &tokens, || handle.view()) }
+}
+
+/// The memory of a watched path, here and in the member's index, whatever its length. Its three trees take about 88 bytes, and more after removals.
 pub(crate) const WATCHED_BYTES: usize = 96;
 
 /// The memory of a path that is kept whole. The allocator rounds its length up.
@@ -143,6 +151,12 @@ impl WatchTypes {
             &[NODES]
         }
     }
+
+    /// Whether these watches need all changes of the path's own rows.
+    fn firing(self) -> Firing {
+        let is_lasting = self.contains(WatchType::Persistent) || self.contains(WatchType::Recursive);
+        if is_lasting { Firing::Always } else { Firing::Once }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -179,6 +193,8 @@ pub(crate) struct Outcome {
     pub(crate) events: Vec<(Event, usize)>,
     /// For the mailbox.
     pub(crate) subscriptions: Vec<SubscriptionChange>,
+    /// A changed path has the token of another, watched path. The mailbox may have left out a change of that one.
+    pub(crate) is_confused: bool,
 }
 
 impl Watches {
@@ -319,7 +335,10 @@ impl Watches {
                 |watch_type| watch_type == WatchType::Children,
             ),
         };
-        let is_watched = self.has_type(&path, fires);
+        let digest = digest_of_path(&path);
+        outcome.is_confused |= self.paths.range(digest.with_same_token()).any(|(other, _)| *other != digest);
+
+        let is_watched = self.paths.get(&digest).is_some_and(|watched| watched.watch_types.iter().any(fires));
         let is_below_watch = kind != EventKind::ChildrenChanged && self.is_below_recursive(&path);
         if is_watched {
             self.remove_types(&path, spends);
@@ -352,10 +371,10 @@ impl Watches {
         }
     }
 
-    /// The tables that the mailbox watches under this digest's token. Paths with the same token share the subscription.
-    fn subscribed_tables(&self, digest: Digest) -> &'static [TableId] {
+    /// The watches that the mailbox serves under this digest's token. Paths with the same token share the subscription.
+    fn subscribed(&self, digest: Digest) -> WatchTypes {
         let sharing = self.paths.range(digest.with_same_token());
-        WatchTypes(sharing.fold(0, |all, (_, watched)| all | watched.subscribed.0)).tables()
+        WatchTypes(sharing.fold(0, |all, (_, watched)| all | watched.subscribed.0))
     }
 
     /// Brings a path's interests in line with its watches, and forgets a path without watches.
@@ -372,10 +391,11 @@ impl Watches {
             }
         }
         let mut subscriptions = Vec::new();
-        if needed.tables() != before.tables() {
-            subscriptions.push(match self.subscribed_tables(digest) {
+        if needed.tables() != before.tables() || needed.firing() != before.firing() {
+            let subscribed = self.subscribed(digest);
+            subscriptions.push(match subscribed.tables() {
                 [] => SubscriptionChange::Unwatch { token: digest.token },
-                tables => SubscriptionChange::WatchDigest { digest: digest.token, tables },
+                tables => SubscriptionChange::WatchDigest { digest: digest.token, tables, firing: subscribed.firing() },
             });
         }
         match (before.contains(WatchType::Recursive), needed.contains(WatchType::Recursive)) {

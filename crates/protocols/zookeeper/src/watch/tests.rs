@@ -16,6 +16,7 @@ struct Fixture {
     mailbox: Mailbox,
     /// The tokens that the mailbox has.
     placed: BTreeSet<u64>,
+    was_confused: bool,
 }
 
 enum Change {
@@ -31,7 +32,7 @@ impl Fixture {
         let state = State::new(&SPECS);
         let hub = Arc::new(node::Hub::new(state.revision(), 100, 1 << 20));
         let mailbox = hub.mailbox();
-        Fixture { state, watches: Watches::default(), hub, mailbox, placed: BTreeSet::new() }
+        Fixture { state, watches: Watches::default(), hub, mailbox, placed: BTreeSet::new(), was_confused: false }
     }
 
     fn carry_out(&mut self, subscriptions: Vec<SubscriptionChange>) {
@@ -50,6 +51,12 @@ impl Fixture {
     fn watch_type(&mut self, path: &str, watch_type: WatchType) {
         let subscriptions = self.watches.reserve(path, watch_type);
         self.carry_out(subscriptions);
+        self.set(path, watch_type);
+    }
+
+    /// The second step, after a read of the newest state.
+    fn set(&mut self, path: &str, watch_type: WatchType) {
+        self.mailbox.renew(NODES, &[digest_of_path(path).token], || Arc::new(&self.state));
         self.watches.set(path, watch_type);
     }
 
@@ -87,7 +94,8 @@ impl Fixture {
             Some(lost) => panic!("{lost:?}"),
             None => Vec::new(),
         };
-        let Outcome { events, subscriptions } = self.watches.observe(7, &due);
+        let Outcome { events, subscriptions, is_confused } = self.watches.observe(7, &due);
+        self.was_confused |= is_confused;
         self.carry_out(subscriptions);
         let told: Vec<_> = events.iter().map(|(event, _)| format!("{:?} {}", event.kind, event.path)).collect();
         told.join(", ")
@@ -185,7 +193,7 @@ fn what_was_only_reserved_tells_nothing() {
     let subscriptions = fixture.watches.reserve("/a", WatchType::Data);
     fixture.carry_out(subscriptions);
     assert_eq!(fixture.happen(&[Create("/a")]), "", "the read will show it");
-    fixture.watches.set("/a", WatchType::Data);
+    fixture.set("/a", WatchType::Data);
     assert_eq!(fixture.happen(&[Set("/a")]), "DataChanged /a");
 
     let subscriptions = fixture.watches.reserve("/b", WatchType::Children);
@@ -352,6 +360,7 @@ fn paths_with_the_same_token_neither_fire_nor_end_each_others_watches() {
     fixture.watches.paths.insert(other, watched);
     assert_eq!(fixture.happen(&[Create("/a"), Create("/a/b")]), "");
     assert!(!fixture.remove("/a", Selection::Any));
+    assert!(fixture.was_confused, "the change has spent the other path's watch in the mailbox");
 
     fixture.watch_type("/a", WatchType::Data);
     assert_eq!(fixture.happen(&[Set("/a")]), "DataChanged /a");

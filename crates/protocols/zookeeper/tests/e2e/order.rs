@@ -189,6 +189,39 @@ async fn transactions_larger_than_the_mailbox_are_told_whole_to_who_watches_them
 }
 
 #[tokio::test]
+async fn a_crowd_that_awaits_one_event_outlasts_a_burst_and_ends_with_the_last_list() {
+    const MULTI: i32 = 14;
+    const ROUNDS: usize = 4;
+    const PARTS: usize = 1000;
+    // All changes of one transaction, queued for all watchers, would take more than the mailboxes' part of this.
+    let limits = Limits { client_memory_bytes: 4 << 20, ..patient_limits() };
+    let member = Member::limited(patient_options(), limits).await;
+    let mut writer = member.client().await;
+    writer.call(CREATE, &create("/p", PERSISTENT)).await;
+    let mut watchers = tokio::task::JoinSet::new();
+    for _ in 0..50 {
+        let mut watcher = member.client().await;
+        watcher.call(GET_CHILDREN, &with_watch("/p", true)).await;
+        watchers.spawn(async move {
+            let mut children = 0;
+            while children < ROUNDS * PARTS {
+                assert_eq!(watcher.next().await.expect("the connection goes on").xid, EVENT);
+                watcher.ask(GET_CHILDREN, &with_watch("/p", true)).await;
+                let list = watcher.next().await.expect("the connection goes on");
+                let count = u32::from_be_bytes(*list.body.first_chunk().unwrap()) as usize;
+                assert!(list.xid != EVENT && count > children, "one event for each read, and only for a later change");
+                children = count;
+            }
+        });
+    }
+    for round in 0..ROUNDS {
+        let paths: Vec<String> = (0..PARTS).map(|part| format!("/p/{round}-{part}")).collect();
+        writer.ask(MULTI, &create_all(&paths)).await;
+    }
+    watchers.join_all().await;
+}
+
+#[tokio::test]
 async fn a_transaction_that_changes_too_much_is_refused_before_its_connection_ends() {
     const MULTI: i32 = 14;
     const BAD_ARGUMENTS: i32 = -8;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use node::{Delivery, Notice};
+use node::{Delivery, Loss, Notice, View};
 
 use super::{Client, SESSION_TOKEN};
-use crate::watch::{SubscriptionChange, is_readable};
+use crate::watch::{self, SubscriptionChange, is_readable};
 use crate::wire::{Event, write_event};
 
 /// Bytes of an event beside its path.
@@ -16,6 +16,11 @@ const EVENT_BYTES: usize = 32;
 const EVENT_BYTES_OVER_BUDGET: usize = 512 * 1024;
 
 impl Client {
+    /// The view for a read that sets the reserved watches of these paths.
+    pub(in crate::serve) fn view_for_watches<'p>(&self, paths: impl IntoIterator<Item = &'p str>) -> Arc<View> {
+        watch::renew(&self.mailbox, &self.shared.handle, paths)
+    }
+
     /// Lets all events up to a transaction out.
     pub(in crate::serve) async fn settle(&mut self, zxid: i64) {
         if !self.has_watches() {
@@ -35,13 +40,12 @@ impl Client {
 
     /// Something changed that this connection watches.
     pub(super) fn deliver(&mut self, delivery: &Delivery) {
-        let Delivery::Changes { revision, changes } = delivery else {
-            // A gap in the feed, as after a snapshot, is no refusal. It ends all watches, and that of the session first.
-            if !self.has_lost_events && !matches!(delivery, Delivery::Lost { token: SESSION_TOKEN, .. }) {
-                self.client_info().meter.note_limit("limits.mailbox_changes");
-            }
+        let (revision, changes) = match delivery {
+            Delivery::Changes { revision, changes } => (revision, changes),
             // The client comes back and says what it watched; what it missed is told from there.
-            return self.lose_events("limits.mailbox_changes exceeded, or its share of limits.client_memory_bytes");
+            Delivery::Lost { cause: Loss::Changes, .. } => return self.exceed("limits.mailbox_changes"),
+            Delivery::Lost { cause: Loss::Bytes, .. } => return self.exceed("limits.client_memory_bytes"),
+            Delivery::Lost { cause: Loss::Gap, .. } => return self.lose_events("its events have left the history"),
         };
         for (_, change) in changes.iter().filter(|(token, _)| *token == SESSION_TOKEN) {
             match &change.after {
@@ -53,6 +57,9 @@ impl Client {
             }
         }
         let outcome = self.watches().observe(crate::tables::zxid(*revision), changes);
+        if outcome.is_confused {
+            self.lose_events("a changed path has the hash of a watched one");
+        }
         if !outcome.events.is_empty() && !self.has_lost_events {
             self.tell(&outcome.events, changes);
         }
@@ -63,8 +70,7 @@ impl Client {
         let bytes = self.out.len() + events.iter().map(|(event, _)| EVENT_BYTES + event.path.len()).sum::<usize>();
         if bytes > self.uncharged(EVENT_BYTES_OVER_BUDGET) && !self.output.try_cover(self.stream.handle.share(), bytes)
         {
-            self.client_info().meter.note_limit("limits.client_memory_bytes");
-            return self.lose_events("no room for its events in limits.client_memory_bytes");
+            return self.exceed("limits.client_memory_bytes");
         }
         for (event, position) in events {
             match is_readable(&changes[*position].1, self.credentials.identities()) {
@@ -99,10 +105,18 @@ impl Client {
         self.watch_account.change(bytes_before, bytes);
     }
 
+    /// Ends the connection of a client whose unread events have reached the limit with this key.
+    fn exceed(&mut self, limit: &'static str) {
+        if !self.has_lost_events {
+            self.client_info().meter.note_limit(limit);
+            self.lose_events(&format!("slow client: no room for its events in {limit}"));
+        }
+    }
+
     /// Ends the connection of a client that misses events. It gets no further answer: with the zxid of one, its next connection
     /// would not be told what it missed.
     fn lose_events(&mut self, reason: &str) {
         self.has_lost_events = true;
-        self.close(&format!("slow client: {reason}"));
+        self.close(reason);
     }
 }
