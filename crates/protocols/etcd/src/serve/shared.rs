@@ -25,7 +25,7 @@ use crate::metrics::{Metrics, Proposal};
 use crate::serve::background::spawn_background;
 use crate::settings::EtcdOptions;
 use crate::tables::{PROTOCOL, signed};
-use crate::watch::Watchers;
+use crate::watch::{SharedScan, Watchers};
 use crate::wire::etcdserverpb::ResponseHeader;
 use crate::wire::identity::{cluster_id, member_id};
 
@@ -91,6 +91,7 @@ pub(crate) struct Shared {
     pub(crate) clients: Arc<Registry<Client>>,
     /// The open watch streams.
     pub(crate) watch_streams: Arc<Registry<Watchers>>,
+    pub(crate) history_scan: Arc<SharedScan>,
     pub(crate) budget: Arc<Budget>,
     /// Places for what is done on a thread of its own: large ranges, snapshots, hashes of all keys.
     pub(crate) large_ranges: Arc<Semaphore>,
@@ -118,6 +119,7 @@ impl Shared {
             metrics: Arc::default(),
             clients: Registry::new(),
             watch_streams: Registry::new(),
+            history_scan: Arc::new(SharedScan::new(handle.limits().client_memory_bytes / 8)),
             budget: budget(handle.memory(), handle.limits().client_memory_bytes),
             large_ranges: Arc::new(Semaphore::new(options.max_large_ranges)),
             account_changes,

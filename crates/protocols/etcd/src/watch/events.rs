@@ -5,7 +5,7 @@ use bytes::Bytes;
 use node::Notice;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, int64};
-use state::{Change, ChangeKind, HistoryError, Row, State};
+use state::{Change, ChangeKind, Changes, HistoryError, Row, State};
 
 use crate::tables::{KEYS, key_only, key_value, signed};
 use crate::wire::etcdserverpb::WatchResponse;
@@ -14,7 +14,7 @@ use crate::wire::mvccpb::event::EventType;
 use crate::wire::mvccpb::{Event, KeyValue};
 
 /// The changes from a revision on. Those of etcd's other tables may be among them.
-pub(super) fn history(state: &State, from: u64) -> Result<impl Iterator<Item = Change> + Send, HistoryError> {
+pub(super) fn history(state: &State, from: u64) -> Result<Changes<'_>, HistoryError> {
     state.changes_of(KEYS, from)
 }
 

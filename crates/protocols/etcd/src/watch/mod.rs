@@ -6,6 +6,7 @@ mod large;
 mod pending;
 mod permission;
 mod send_buffer;
+mod shared_scan;
 mod stream;
 mod task;
 mod unread;
@@ -13,6 +14,7 @@ mod unsynced;
 mod watchers;
 
 pub(crate) use send_buffer::Events;
+pub(crate) use shared_scan::SharedScan;
 pub(crate) use stream::{NewWatch, Stream, StreamLimits, WATCH_BYTES};
 pub(crate) use task::{StreamClient, serve_stream};
 pub(crate) use watchers::{Watcher, Watchers};

@@ -21,6 +21,7 @@ use state::State;
 
 use super::events::{EventFilter, compacted, fragments, history};
 use super::pending::{PendingEvents, Source};
+use super::shared_scan::SharedScan;
 use super::unsynced::{UnsyncedWatches, next_change};
 use crate::range::key_range::KeyRange;
 use crate::tables::signed;
@@ -359,15 +360,15 @@ impl Stream {
     /// are cancelled; their tokens are returned, to be told to the feed.
     ///
     /// A step that is `frugal` gathers only a few changes. Returns also about the bytes that the step holds until its responses are sent.
-    pub(crate) fn catch_up(&mut self, state: &State, frugal: bool) -> (Vec<u64>, usize) {
-        self.skip_unchanged(state);
+    pub(crate) fn catch_up(&mut self, state: &State, scan: &SharedScan, frugal: bool) -> (Vec<u64>, usize) {
+        let Some(can_skip) = self.skip_unchanged(state, scan) else { return (Vec::new(), 0) };
         let wants = |token: u64, revision: u64| {
             let watch = self.watches.get(&token)?;
             (revision >= watch.next).then_some((watch.event_filter, &watch.range))
         };
         let few = StreamLimits { gathered_changes: FRUGAL_CHANGES, batch_bytes: FRUGAL_BYTES, ..self.limits };
         let limits = if frugal { few } else { self.limits };
-        let Ok(mut walk) = self.behind.walk(state, &limits, wants) else {
+        let Ok(mut walk) = self.behind.walk(state, &limits, can_skip, wants) else {
             return (self.cancel_whose_history_is_gone(state), 0);
         };
         let compacted = compacted(state);
@@ -396,19 +397,20 @@ impl Stream {
     }
 
     /// Moves the watches that are furthest behind to the next change of their keys, so that no scan reads the history before it.
-    fn skip_unchanged(&mut self, state: &State) {
-        let mut lookups_left = self.limits.scan_changes;
-        while let Some((place, token)) = self.behind.first() {
+    /// Returns whether that has worked, or `None` if the step is over.
+    fn skip_unchanged(&mut self, state: &State, scan: &SharedScan) -> Option<bool> {
+        let mut work_left = self.limits.scan_changes;
+        while work_left > 0 {
+            let (place, token) = self.behind.first()?;
             let watch = self.watches.get_mut(&token).expect("a watch that is gone is not behind");
-            let Some(change) = next_change(state, &watch.range, place, &mut lookups_left) else { return };
-            if change == place {
-                return;
-            }
+            let change = next_change(state, scan, &self.limits, &watch.range, place, &mut work_left);
+            let Some(change) = change.filter(|change| *change > place) else { return Some(change.is_some()) };
 
             self.behind.remove(place, token, &watch.range);
             watch.next = change.min(watch.live_from);
             self.place(token);
         }
+        None
     }
 
     /// The most bytes that a step of catching up holds, unless it is frugal.

@@ -25,7 +25,7 @@ use crate::error::{MESSAGE_LIMIT, Refusal, too_long};
 use crate::metrics::{GaugeGuard, Metrics};
 use crate::serve::call::Client;
 use crate::serve::{Credentials, Shared, StreamGuard};
-use crate::tables::{KEYS, signed};
+use crate::tables::{KEYS, PROTOCOL, signed};
 use crate::wire::etcdserverpb::watch_request::RequestUnion;
 use crate::wire::etcdserverpb::{WatchRequest, WatchResponse};
 
@@ -325,8 +325,10 @@ impl<'d> Session<'d> {
     async fn catch_up(&mut self) {
         self.check_permissions();
         let view = self.shared.handle.view();
+        let scan = &self.shared.history_scan;
         let is_frugal = !self.gathered.try_spare(self.stream.step_bytes());
-        let (cancelled, bytes) = self.stream.catch_up(&view, is_frugal);
+        let (cancelled, bytes) = self.stream.catch_up(&view, scan, is_frugal);
+        scan.account(|| self.shared.handle.memory().share(PROTOCOL));
         self.gathered.resize(bytes);
         cancelled.into_iter().for_each(|token| self.close(token));
         if self.stream.owes_progress() {

@@ -13,6 +13,7 @@ use state::{HistoryError, State};
 
 use super::events::{EventFilter, history};
 use super::pending::event_bytes;
+use super::shared_scan::{SEARCH_WORK, SharedScan};
 use super::stream::StreamLimits;
 use crate::range::key_range::{KeyRange, after_prefix};
 use crate::tables::KEYS;
@@ -28,6 +29,15 @@ pub(super) struct UnsyncedWatches {
 
 /// Changes of one revision that are gathered for a watch whatever the limit. So many watches of single keys need one walk.
 const FEW_CHANGES: usize = 4;
+
+/// A walk ends after this many changes in a row that concern no watch, and more with many watches. Skipping is cheaper then.
+const UNWATCHED_CHANGES: usize = 256;
+
+/// The most keys and old versions of a range that are looked up one by one.
+const LOOKUPS_MAX: usize = 64;
+
+/// The changes that are read for a larger range before the shared scan is asked.
+const PROBED_CHANGES: usize = 32;
 
 /// A piece of history that was read.
 #[derive(Default)]
@@ -76,7 +86,8 @@ impl UnsyncedWatches {
     }
 
     /// Reads a bounded piece of history, from where the last of the watches is. `wants` says how a watch
-    /// looks at a revision and what it watches, if it is to be shown that revision from here.
+    /// looks at a revision and what it watches, if it is to be shown that revision from here. If the caller
+    /// `can_skip`, the piece ends where the watched keys rest.
     ///
     /// It ends between revisions. In one that is too large, it stops gathering for the watches with many changes. The caller must
     /// [`UnsyncedWatches::remove`] those.
@@ -87,41 +98,49 @@ impl UnsyncedWatches {
         &mut self,
         state: &State,
         limits: &StreamLimits,
+        can_skip: bool,
         wants: impl Fn(u64, u64) -> Option<(EventFilter, &'w KeyRange)>,
     ) -> Result<Walk, HistoryError> {
         let mut revision = self.first().map_or(state.revision() + 1, |(place, _)| place);
         let mut walk = Walk { until: state.revision() + 1, ..Walk::default() };
         let mut count = 0;
-        for (scanned, change) in history(state, revision)?.enumerate() {
-            if change.revision != revision {
+        let unwatched_max = if can_skip { UNWATCHED_CHANGES + SEARCH_WORK * self.len() } else { usize::MAX };
+        let mut last_watched = 0;
+        let mut changes = history(state, revision)?;
+        for scanned in 0_usize.. {
+            let Some((changed_at, change)) = changes.next_ref() else { break };
+            if changed_at != revision {
                 let full = count >= limits.batch_events
                     || walk.bytes >= limits.batch_bytes
                     || walk.changes >= limits.gathered_changes
-                    || scanned >= limits.scan_changes;
+                    || scanned >= limits.scan_changes
+                    || scanned - last_watched > unwatched_max;
                 if full || !walk.large.is_empty() {
-                    walk.until = change.revision;
+                    walk.until = changed_at;
                     break;
                 }
-                revision = change.revision;
+                revision = changed_at;
             }
             if change.table != KEYS {
                 continue;
             }
             let mut notice = None;
             let mut large = Vec::new();
-            self.index.matching(KEYS, &change.key, |&token| {
+            self.index.matching(KEYS, change.key, |&token| {
                 let Some((event_filter, range)) = wants(token, revision) else { return };
+                last_watched = scanned;
                 let gathered = walk.notices.entry(token).or_default();
                 let earlier = gathered.len().checked_sub(FEW_CHANGES).map(|place| gathered[place].1.revision);
                 if walk.changes >= limits.gathered_changes && earlier == Some(revision) {
                     gathered.truncate(gathered.partition_point(|(_, notice)| notice.revision < revision));
                     return large.push((token, range));
                 }
-                gathered.push((token, Arc::clone(notice.get_or_insert_with(|| Arc::new(Notice::new(change.clone()))))));
+                let notice = notice.get_or_insert_with(|| Arc::new(Notice::new(change.to_change(revision))));
+                gathered.push((token, Arc::clone(notice)));
                 walk.changes += 1;
-                if event_filter.keeps(&change) {
+                if event_filter.keeps(notice) {
                     count += 1;
-                    walk.bytes += event_bytes(&change, event_filter.previous);
+                    walk.bytes += event_bytes(notice, event_filter.previous);
                 }
             });
             for (token, range) in large {
@@ -137,17 +156,33 @@ impl UnsyncedWatches {
     }
 }
 
-/// The first revision from `from` on that changed a key of the range, or else the next revision of the state. It looks each key up
-/// in the index. `None` if that needs more than `lookups_left`, if a scan may be quicker, or if the index lacks that history.
-pub(super) fn next_change(state: &State, range: &KeyRange, from: u64, lookups_left: &mut usize) -> Option<u64> {
+/// A revision from `from` on, before which no key of the range has changed. It is the next change or the next revision of the
+/// state, unless `work_left` runs out first. `None` if only a walk can tell.
+pub(super) fn next_change(
+    state: &State,
+    scan: &SharedScan,
+    limits: &StreamLimits,
+    range: &KeyRange,
+    from: u64,
+    work_left: &mut usize,
+) -> Option<u64> {
     let (start, end) = range.bounds();
     let lookups = if matches!(range, KeyRange::Single(_)) { 1 } else { state.count_versions(KEYS, start, end).max(1) };
-    let revisions = (state.revision() + 1).checked_sub(from)?;
-    if lookups as u64 > revisions {
-        return None;
+    if lookups > LOOKUPS_MAX.min(limits.scan_changes) {
+        // A watch whose history is gone must be cancelled, even if a block covers it.
+        let mut changes = history(state, from).ok()?;
+        // A watch of most keys needs no block, and neither does one that is nearly synced.
+        for _ in 0..PROBED_CHANGES.min(limits.scan_changes / 2) {
+            *work_left = work_left.saturating_sub(1);
+            let Some((revision, change)) = changes.next_ref() else { return Some(state.revision() + 1) };
+            if change.table == KEYS && range.contains(change.key) {
+                return Some(revision);
+            }
+        }
+        return scan.skip(state, range, from, limits.scan_changes, work_left);
     }
 
-    *lookups_left = lookups_left.checked_sub(lookups)?;
+    *work_left = work_left.saturating_sub(lookups);
     let change = state.first_change_after(KEYS, start, end, from.checked_sub(1)?).ok()?;
     Some(change.unwrap_or(state.revision() + 1))
 }

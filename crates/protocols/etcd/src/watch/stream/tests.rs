@@ -32,6 +32,7 @@ pub(super) const LIMITS: StreamLimits = StreamLimits {
 pub(super) struct Bench {
     pub(super) state: State,
     pub(super) stream: Stream,
+    scan: SharedScan,
     /// What the feed was told to watch: token to range, and from where on.
     announced: BTreeMap<u64, (KeyRange, u64)>,
     /// The newest revision that the feed handed out.
@@ -41,7 +42,8 @@ pub(super) struct Bench {
 impl Bench {
     pub(super) fn new(limits: StreamLimits) -> Bench {
         let state = State::new(TABLES);
-        Bench { dispatched: state.revision(), state, stream: Stream::new(limits), announced: BTreeMap::new() }
+        let scan = SharedScan::new(usize::MAX);
+        Bench { dispatched: state.revision(), state, stream: Stream::new(limits), scan, announced: BTreeMap::new() }
     }
 
     /// Writes in one transaction; a `None` deletes.
@@ -113,7 +115,7 @@ impl Bench {
     }
 
     pub(super) fn catch_up(&mut self) {
-        for token in self.stream.catch_up(&self.state, false).0 {
+        for token in self.stream.catch_up(&self.state, &self.scan, false).0 {
             self.announced.remove(&token);
         }
     }
@@ -305,7 +307,8 @@ fn history_that_is_gone_cancels_the_watch_and_says_what_is_left() {
 fn many_watches_from_far_back_read_the_history_once() {
     let limits = StreamLimits { watches: 200, batch_events: 1000, scan_changes: 100, ..LIMITS };
     let mut bench = Bench::new(limits);
-    // A range with more keys than a step may look up.
+    // A range with more keys than a step may look up, on a member without memory for a shared scan.
+    bench.scan = SharedScan::new(0);
     (0..101).for_each(|number| bench.put(&format!("a{number}"), "1"));
     for _ in 0..2000 {
         bench.put("x", "1");
@@ -323,6 +326,38 @@ fn many_watches_from_far_back_read_the_history_once() {
     }
     assert!((20..=22).contains(&walks), "{walks} walks through 2001 changes, 100 at a time");
     assert_eq!(bench.read().len(), 200, "each is told the last change");
+}
+
+#[test]
+fn streams_that_resume_watches_of_large_ranges_share_one_scan() {
+    const OTHERS: u64 = 20_000;
+    let limits = StreamLimits { batch_events: 1000, scan_changes: 1000, ..LIMITS };
+    let mut bench = Bench::new(limits);
+    for number in 0..3000 {
+        bench.put(&format!("{}/{number}", ["a", "b"][number % 2]), "1");
+    }
+    for number in 0..OTHERS {
+        bench.put(if number == OTHERS / 2 { "a/middle" } else { "x" }, "1");
+    }
+    bench.put("b/last", "1");
+    bench.dispatch_all();
+
+    let mut resume = |key: &str, range_end: &str, start| {
+        bench.stream = Stream::new(limits);
+        bench.create(watch(key, range_end, start));
+        let ((), work) = state::Work::of(|| bench.catch_up_all());
+        (bench.read().split_off(1), work.rows_read)
+    };
+    let (lines, first) = resume("a", "b", 3010);
+    assert_eq!(lines, ["0@23002 a/middle=1/13002"]);
+    assert!(first < OTHERS + 1000, "the first stream reads {first} changes");
+    for (key, range_end, start, line) in
+        [("a", "b", 3002, "0@23002 a/middle=1/13002"), ("b", "c", 5000, "0@23002 b/last=1/23002")]
+    {
+        let (lines, work) = resume(key, range_end, start);
+        assert_eq!(lines, [line]);
+        assert!(work < 500, "a later stream reads {work} changes");
+    }
 }
 
 #[test]
