@@ -147,10 +147,16 @@ async fn observe(
     let mailbox = shared.handle.mailbox();
     let mut shown = None;
     let mut token = 0;
+    let mut leading_key = None;
     loop {
         // Announced before each look, so that no change falls between looking and waiting.
         token += 1;
-        mailbox.watch(KEYS, Interest::Prefix(prefix.clone()), token);
+        // New candidates are younger than the leader, so only a change of its own key matters.
+        mailbox.watch(
+            KEYS,
+            leading_key.clone().map_or_else(|| Interest::Prefix(prefix.clone()), Interest::Exact),
+            token,
+        );
         mailbox.unwatch(token - 1);
         while mailbox.try_recv().is_some() {}
         let view = shared.handle.view();
@@ -160,6 +166,9 @@ async fn observe(
         }
         let leader = shared.leader_in(&view, &prefix);
         let seen = leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.mod_revision));
+        let key = seen.as_ref().map(|(key, _)| key.clone());
+        let is_watched = key == leading_key;
+        leading_key = key;
         if let Some(leader) = leader.filter(|_| seen != shown) {
             shown = seen;
             // The buffer for the largest response stays until the stream ends.
@@ -170,8 +179,11 @@ async fn observe(
             if responses.send(Ok(leader)).await.is_err() {
                 return;
             }
+        }
+        if !is_watched {
             continue;
         }
+        drop(view);
         tokio::select! {
             _ = mailbox.recv() => {}
             () = responses.closed() => return,

@@ -317,6 +317,30 @@ async fn leaders_are_elected_observed_and_resign() {
 }
 
 #[tokio::test]
+async fn an_observer_follows_the_oldest_candidate_also_across_a_time_without_one() {
+    let live = TestServer::start().await;
+    let mut kv = KvClient::new(live.channel.clone());
+    let mut client = ElectionClient::new(live.channel.clone());
+    let mut seen = client.observe(LeaderRequest { name: "e".into() }).await.unwrap().into_inner();
+    let steps: [(&[&'static str], &[&'static str], &str); 4] = [
+        (&[], &["e/c", "e/b", "e/a"], "e/c"),
+        (&["e/c"], &[], "e/b"),
+        (&["e/a", "e/b"], &["e/d"], "e/d"),
+        (&["e/d"], &["e/d"], "e/d"),
+    ];
+    for (leaving, joining, leader) in steps {
+        for key in leaving {
+            kv.delete_range(DeleteRangeRequest { key: (*key).into(), ..DeleteRangeRequest::default() }).await.unwrap();
+        }
+        for key in joining {
+            kv.put(PutRequest { key: (*key).into(), ..PutRequest::default() }).await.unwrap();
+        }
+        assert_eq!(within(seen.message()).await.unwrap().unwrap().kv.unwrap().key, leader);
+    }
+    live.stop().await;
+}
+
+#[tokio::test]
 async fn a_member_that_has_not_started_is_listed_without_a_name() {
     let live = TestServer::start().await;
     let mut cluster = ClusterClient::new(live.channel.clone());
