@@ -9,12 +9,11 @@ use frontend::view::browser::BrowseErrorKind::{
 use frontend::view::browser::{BrowseError, BrowseResult, Caller, Change, readable_state};
 use node::{Failure, StreamId};
 
-use super::list::count_below;
 use super::rights::{Rights, denied};
-use super::{login, node_path, parse_zxid};
+use super::{folder, login, parse_zxid};
 use crate::command::{AttachedSession, Command, CommandReply};
 use crate::error::Code;
-use crate::prepare::{PROTOCOL, REMOVED_MAX};
+use crate::prepare::PROTOCOL;
 use crate::serve::Shared;
 use crate::tables::{ACCESS, AccessList, path, quota};
 use crate::wire::{Access, Identity, MultiReply, OpCode, Reader, RequestHeader, Stat, permission};
@@ -28,7 +27,7 @@ pub(super) const ANY_VERSION: i32 = -1;
 const PERSISTENT: i32 = 0;
 
 /// The numbers in `checkStat` that every node has.
-const ANY_STAT: Stat = Stat {
+pub(super) const ANY_STAT: Stat = Stat {
     created_zxid: -1,
     modified_zxid: -1,
     created_time: -1,
@@ -54,6 +53,14 @@ pub(super) enum Kind {
     DeleteFolder,
 }
 
+/// The way to make a change.
+enum Plan {
+    /// The body of one `multi` request.
+    Request(Kind, Bytes),
+    /// One request cannot delete all nodes below this path.
+    Batches(String),
+}
+
 /// Makes a change.
 pub(super) async fn change(shared: &Arc<Shared>, caller: &Caller, change: Change) -> BrowseResult<()> {
     let identities = login::identities(shared, caller)?;
@@ -61,42 +68,37 @@ pub(super) async fn change(shared: &Arc<Shared>, caller: &Caller, change: Change
     let limit = shared.options.listener.max_request_bytes;
     let planner = caller.clone();
     let planner_identities = identities.clone();
-    // A folder has up to 10,000 children to count.
+    let planner_view = Arc::clone(&view);
+    // A folder may have many nodes to check.
     let planned = tokio::task::spawn_blocking(move || {
-        plan(&Rights::new(&view.state, &planner, &planner_identities), &change, limit)
+        plan(&Rights::new(&planner_view.state, &planner, &planner_identities), &change, limit)
     });
-    let (kind, body) = planned.await.map_err(|error| BrowseError::new(Unavailable, error))??;
-    let code = submit(shared, caller, &identities, OpCode::Multi.number(), &body).await?;
+    match planned.await.map_err(|error| BrowseError::new(Unavailable, error))?? {
+        Plan::Request(kind, body) => {
+            drop(view);
+            send(shared, caller, &identities, kind, &body).await
+        }
+        Plan::Batches(path) => folder::delete_in_batches(shared, caller, &identities, &view.state, &path).await,
+    }
+}
+
+/// Has the leader decide one `multi` request.
+pub(super) async fn send(
+    shared: &Shared,
+    caller: &Caller,
+    identities: &[Identity],
+    kind: Kind,
+    body: &[u8],
+) -> BrowseResult<()> {
+    let code = submit(shared, caller, identities, OpCode::Multi.number(), body).await?;
     if code == Code::QuotaExceeded.number() {
-        shared.counters.note_quota_error(quota::namespace(OpCode::Multi, &body).as_deref().unwrap_or_default());
+        shared.counters.note_quota_error(quota::namespace(OpCode::Multi, body).as_deref().unwrap_or_default());
     }
     if code == Code::Ok.number() { Ok(()) } else { Err(refusal(caller, kind, code)) }
 }
 
-/// The node whose children a folder holds.
-pub(super) fn folder_path(folder: &[u8]) -> BrowseResult<&str> {
-    let path = folder.strip_suffix(b"/").unwrap_or(folder);
-    if [&b""[..], path::ROOT.as_bytes(), path::RESERVED.as_bytes()].contains(&path) {
-        return Err(BrowseError::new(Invalid, "the folder has built-in nodes, which cannot be deleted"));
-    }
-    node_path(path)
-}
-
-/// The nodes below a node, if one request can delete them.
-pub(super) fn count(rights: &Rights<'_>, path: &str) -> BrowseResult<u64> {
-    rights.require_read(path)?;
-    let count = count_below(rights.state, path);
-    if count > REMOVED_MAX as u64 {
-        let message = format!(
-            "the folder has {count} nodes: the limit is {REMOVED_MAX}. Delete smaller folders, or use deleteall in zkCli.sh"
-        );
-        return Err(BrowseError::new(TooLarge, message));
-    }
-    Ok(count)
-}
-
 /// The request for a change. `limit` is the largest request in bytes.
-fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<(Kind, Bytes)> {
+fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<Plan> {
     let mut multi = Multi::new();
     let kind = match change {
         Change::Put { name, value, expected: None } => {
@@ -117,14 +119,21 @@ fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<(Kin
             Kind::Delete
         }
         Change::DeleteFolder { folder, count } => {
-            delete_children(&mut multi, rights, folder_path(folder)?, *count, limit)?;
-            Kind::DeleteFolder
+            let path = folder::path_of(folder)?;
+            if folder::count(rights, path)? != *count {
+                return Err(changed());
+            }
+            if let Some(body) = folder::whole_request(rights, path, limit)? {
+                return Ok(Plan::Request(Kind::DeleteFolder, body));
+            }
+            folder::require_delete(rights, path)?;
+            return Ok(Plan::Batches(path.to_owned()));
         }
         Change::Act { .. } => return Err(BrowseError::not_found("action")),
     };
     let body = multi.finish();
     check_size(body.len(), limit)?;
-    Ok((kind, body))
+    Ok(Plan::Request(kind, body))
 }
 
 pub(super) fn check_size(body_bytes: usize, limit: usize) -> BrowseResult<()> {
@@ -170,31 +179,8 @@ pub(super) fn check_version<'a>(multi: &mut Multi, name: &'a [u8], expected: &st
     Ok(path)
 }
 
-fn check_stat(multi: &mut Multi, path: &str, stat: &Stat) {
+pub(super) fn check_stat(multi: &mut Multi, path: &str, stat: &Stat) {
     stat.write(multi.result(OpCode::CheckStat).string(path).int(ANY_VERSION));
-}
-
-/// Deletes the subtree of each child. The leader refuses all if the children have changed, or if a subtree has grown.
-fn delete_children(
-    multi: &mut Multi,
-    rights: &Rights<'_>,
-    path: &str,
-    confirmed: u64,
-    limit: usize,
-) -> BrowseResult<()> {
-    let tree = rights.tree();
-    let is_confirmed = count(rights, path)? == confirmed;
-    let node = tree.node(path).filter(|_| is_confirmed).ok_or_else(changed)?;
-    check_stat(multi, path, &Stat { children_zxid: tree.stat(path, &node).children_zxid, ..ANY_STAT });
-    for child in tree.child_paths(path) {
-        let nodes = i32::try_from(1 + count_below(rights.state, &child)).expect("the folder has at most 10,000 nodes");
-        multi.result(OpCode::RemoveRecursive).string(&child).int(nodes);
-        // The request is refused for its size, so the rest need not be written.
-        if multi.bytes() > limit {
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// Opens a session, has the leader decide the request, and closes the session. Returns the code of the operation that failed, or 0.

@@ -2,6 +2,7 @@
 
 mod change;
 mod feed;
+mod folder;
 mod history;
 mod list;
 mod login;
@@ -121,7 +122,7 @@ impl Browser for ZooKeeperBrowser {
 
     fn count(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
         require_znodes(collection, "deleting a folder")?;
-        self.with_rights(caller, |rights| change::count(rights, change::folder_path(folder)?))
+        self.with_rights(caller, |rights| folder::count(rights, folder::path_of(folder)?))
     }
 
     fn saved(&self, caller: &Caller, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {

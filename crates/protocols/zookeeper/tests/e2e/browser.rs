@@ -250,7 +250,7 @@ async fn a_change_needs_the_version_that_was_read_and_leaves_no_session() {
 
 #[tokio::test]
 async fn a_folder_is_deleted_whole_with_its_count_or_not_at_all() {
-    let (_member, mut client, operator) = with_nodes(&["/f", "/f/a", "/f/a/b", "/fine", "/large"]).await;
+    let (_member, mut client, operator) = with_nodes(&["/f", "/f/a", "/f/a/b", "/fine"]).await;
     client.call(CREATE, &create_closed("/f/closed")).await;
     client.call(CREATE, &create("/f/closed/c", PERSISTENT)).await;
     let count = |folder: &str| {
@@ -263,9 +263,23 @@ async fn a_folder_is_deleted_whole_with_its_count_or_not_at_all() {
     assert_eq!(count("/f/"), Ok(4));
     assert_eq!(ada.change(delete(4)).await, Ok(()));
     assert_eq!(ada.names(search("", "f", false)), ["/f", "/fine", "/zookeeper/config"]);
+    assert_eq!(["/", "/zookeeper/"].map(count), [Err(Invalid), Err(Invalid)]);
+}
 
-    assert_eq!(client.call(MULTI, &create_all((0..10_001).map(|number| format!("/large/{number}")))).await.code, 0);
-    assert_eq!(["/large/", "/", "/zookeeper/"].map(count), [Err(TooLarge), Err(Invalid), Err(Invalid)]);
+#[tokio::test]
+async fn a_folder_that_one_request_cannot_delete_goes_in_batches() {
+    let (_member, mut client, operator) = with_nodes(&["/f", "/f/a", "/f/a/b", "/f/a/b/c", "/f/a-z", "/fine"]).await;
+    client.call(CREATE, &create_closed("/f/0closed")).await;
+    client.call(CREATE, &create("/f/0closed/c", PERSISTENT)).await;
+    assert_eq!(client.call(MULTI, &create_all((0..10_001).map(|number| format!("/f/a/{number}")))).await.code, 0);
+    let count = || operator.browser.count(&operator.caller, "znodes", b"/f/").map_err(|error| error.kind);
+    let delete = |count| Change::DeleteFolder { folder: "/f/".into(), count };
+    let ada = operator.log_in("ada", "secret").await.unwrap();
+    assert_eq!(operator.change(delete(10_007)).await, Err(LoginNeeded));
+    assert_eq!(ada.change(delete(10_006)).await, Err(Conflict));
+    assert_eq!(count(), Ok(10_007), "a refused deletion deletes nothing");
+    assert_eq!(ada.change(delete(10_007)).await, Ok(()));
+    assert_eq!(ada.names(search("", "f", false)), ["/f", "/fine", "/zookeeper/config"]);
 }
 
 #[tokio::test]
