@@ -55,8 +55,8 @@ pub use prepare::SHARED;
 pub use presence::{Clients, held_count, is_prompt};
 pub use read::{
     Beat, Counts, Listed, Selection, Version, all_superseded, beat, counts, has_session, instance, instances,
-    overridden_metadata, publication_count, publications, select, service, service_page, services, session_instances,
-    superseded_session, version,
+    overridden_metadata, publication_count, publications, select, service, service_names, service_page, services,
+    session_instances, superseded_session, version,
 };
 pub use reply::Refusal;
 pub use tables::{INSTANCES, OVERRIDES, PROTOCOL, SERVICES, TABLES};

@@ -159,6 +159,20 @@ pub fn services<'a>(
     std::iter::from_fn(move || rows.next().map(|(key, row)| (service_of(key), decode(row))))
 }
 
+/// The services of a namespace whose group begins with `group`. With `name`, those of that very group whose name begins so.
+pub fn service_names<'a>(
+    state: &'a State,
+    namespace: &str,
+    group: &str,
+    name: Option<&str>,
+) -> impl Iterator<Item = ServiceName> + use<'a> {
+    let mut prefix = key_of(&[namespace, group].into_iter().chain(name).collect::<Vec<_>>());
+    // The last text may go on.
+    prefix.pop();
+    let mut rows = state.prefix(SERVICES, &prefix);
+    std::iter::from_fn(move || rows.next().map(|(key, _)| service_of(key)))
+}
+
 /// The number of services in a group, and at most `size` of them behind the first `skipped` ones.
 #[must_use]
 pub fn service_page(
@@ -170,11 +184,11 @@ pub fn service_page(
 ) -> (usize, Vec<ServiceName>) {
     let prefix = key_of(&[namespace, group]);
     let count = state.count(SERVICES, Bound::Included(&prefix), Bound::Excluded(&end_of(&prefix)));
-    let mut rows = state.prefix(SERVICES, &prefix);
-    for _ in 0..skipped.min(count) {
-        rows.next();
-    }
-    (count, std::iter::from_fn(|| rows.next().map(|(key, _)| service_of(key))).take(size).collect())
+    let before = state.count(SERVICES, Bound::Unbounded, Bound::Excluded(&prefix));
+    let Some((first, _)) = state.nth(SERVICES, before.saturating_add(skipped)) else { return (count, Vec::new()) };
+    let mut rows = state.range(SERVICES, Bound::Included(&first), Bound::Unbounded);
+    let names = std::iter::from_fn(|| rows.next().map(|(key, _)| service_of(key)));
+    (count, names.take(size.min(count.saturating_sub(skipped))).collect())
 }
 
 /// Visits the rows of a service, but decodes none.

@@ -1,12 +1,15 @@
 //! Fuzzy watches: tell a client which services match a pattern, and when one appears or vanishes. Knows no instance.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use frontend::ConnectionId;
-use node::{Charge, View};
+use node::Charge;
 use registry::ServiceName;
+use state::State;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
@@ -27,6 +30,9 @@ const WATCH_BYTES: usize = 2048;
 const KEY_BYTES: usize = 64;
 /// Services in one push.
 const BATCH_SERVICES: usize = 20;
+
+/// The most changed services that a watch remembers. After more, it compares all matches.
+const CHANGED_SERVICES_MAX: usize = 256;
 
 const ADDED: &str = "ADD_SERVICE";
 const DELETED: &str = "DELETE_SERVICE";
@@ -76,6 +82,22 @@ impl Pattern {
             && matches(&self.group, &service.group)
             && matches(&self.name, &service.name)
     }
+
+    /// The keys of all matches. It reads only the services that begin like the pattern.
+    fn matching(&self, state: &State) -> impl Iterator<Item = String> {
+        let name = (!self.group.contains('*')).then(|| fixed_start(&self.name));
+        let services = registry::service_names(state, &self.namespace, fixed_start(&self.group), name);
+        services.filter(|service| self.matches(service)).map(|service| key_of(&service))
+    }
+}
+
+fn fixed_start(pattern: &str) -> &str {
+    pattern.split('*').next().unwrap_or_default()
+}
+
+/// The name of a service in pushes.
+fn key_of(service: &ServiceName) -> String {
+    [service.namespace.as_str(), &service.group, &service.name].join(SEPARATOR)
 }
 
 /// Clients apply the same rule to each push: `*` counts only at the ends of a pattern.
@@ -83,11 +105,12 @@ fn matches(pattern: &str, text: &str) -> bool {
     if !pattern.contains('*') {
         return pattern == text;
     }
-    let fixed = pattern.replace('*', "");
+    let inner = pattern.trim_matches('*');
+    let fixed = if inner.contains('*') { Cow::Owned(inner.replace('*', "")) } else { Cow::Borrowed(inner) };
     match (pattern.starts_with('*'), pattern.ends_with('*')) {
-        (true, true) => text.contains(&fixed),
-        (true, false) => text.ends_with(&fixed),
-        (false, true) => text.starts_with(&fixed),
+        (true, true) => text.contains(&*fixed),
+        (true, false) => text.ends_with(&*fixed),
+        (false, true) => text.starts_with(&*fixed),
         (false, false) => false,
     }
 }
@@ -125,16 +148,41 @@ impl Difference {
         Difference { deleted: known.into_iter().collect(), is_cut: count > limit, ..difference }
     }
 
-    /// Reads all services of a namespace, so it runs beside the threads of the connections.
-    async fn find(view: Arc<View>, pattern: Arc<Pattern>, known: BTreeSet<String>, limit: usize) -> Option<Difference> {
-        let found = scan(move || {
-            let group = Some(pattern.group.as_str()).filter(|group| !group.contains('*'));
-            let matching = registry::services(&view, Some(&pattern.namespace), group)
-                .filter(|(service, _)| pattern.matches(service))
-                .map(|(service, _)| [service.namespace, service.group, service.name].join(SEPARATOR));
-            Difference::new(known, matching, limit)
-        });
-        found.await
+    /// The steps that follow this difference, if only the `changed` matches may have appeared or vanished since.
+    fn next(self, state: &State, pattern: &Pattern, changed: &BTreeSet<Arc<ServiceName>>, limit: usize) -> Difference {
+        let mut next = Difference { known: self.known, is_cut: self.is_cut, ..Difference::default() };
+        let mut present = Vec::new();
+        for service in changed {
+            let key = key_of(service);
+            if state.get(registry::SERVICES, &service.key()).is_some() {
+                present.push(key);
+            } else if next.known.remove(&key) {
+                next.deleted.push(key);
+            }
+        }
+
+        // Matches that were left out take the room of the deleted ones.
+        if next.is_cut && next.known.len() < limit {
+            next.is_cut = false;
+            next.add(pattern.matching(state), limit);
+        } else {
+            next.add(present.into_iter(), limit);
+        }
+        next
+    }
+
+    fn add(&mut self, keys: impl Iterator<Item = String>, limit: usize) {
+        for key in keys {
+            if self.known.contains(&key) {
+                continue;
+            }
+            if self.known.len() >= limit {
+                self.is_cut = true;
+                return;
+            }
+            self.known.insert(key.clone());
+            self.added.push(key);
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -144,12 +192,36 @@ impl Difference {
 
 /// The fuzzy watches of this member, by connection and pattern.
 #[derive(Default)]
-pub(super) struct Watches(Mutex<BTreeMap<ConnectionId, BTreeMap<String, Watch>>>);
+pub(super) struct Watches {
+    by_connection: Mutex<BTreeMap<ConnectionId, BTreeMap<String, Watch>>>,
+    /// Counts the calls of [`Watches::note_change`], under the lock.
+    changes: AtomicU64,
+}
+
+/// The matches that may have appeared or vanished since a watch has last looked.
+struct Changed {
+    /// `None`: any of them.
+    services: Mutex<Option<BTreeSet<Arc<ServiceName>>>>,
+    woken: Notify,
+}
+
+impl Changed {
+    fn note(&self, service: Option<&Arc<ServiceName>>) {
+        let mut services = lock(&self.services);
+        match (services.as_mut(), service) {
+            (Some(services), Some(service)) if services.len() < CHANGED_SERVICES_MAX => {
+                services.insert(Arc::clone(service));
+            }
+            _ => *services = None,
+        }
+        self.woken.notify_one();
+    }
+}
 
 /// Its task ends when it is dropped.
 struct Watch {
     pattern: Arc<Pattern>,
-    changed: Arc<Notify>,
+    changed: Arc<Changed>,
     task: AbortHandle,
 }
 
@@ -162,15 +234,18 @@ impl Drop for Watch {
 impl Watches {
     /// Wakes the watches of a service that may have appeared or vanished. `None` wakes all.
     pub(super) fn note_change(&self, service: Option<&ServiceName>) {
-        for watch in lock(&self.0).values().flat_map(BTreeMap::values) {
-            if service.is_none_or(|service| watch.pattern.matches(service)) {
-                watch.changed.notify_one();
+        let service = service.cloned().map(Arc::new);
+        let watches = lock(&self.by_connection);
+        self.changes.fetch_add(1, Ordering::SeqCst);
+        for watch in watches.values().flat_map(BTreeMap::values) {
+            if service.as_ref().is_none_or(|service| watch.pattern.matches(service)) {
+                watch.changed.note(service.as_ref());
             }
         }
     }
 
     pub(super) fn remove_connection(&self, connection: ConnectionId) {
-        lock(&self.0).remove(&connection);
+        lock(&self.by_connection).remove(&connection);
     }
 }
 
@@ -186,12 +261,14 @@ pub(crate) async fn watch_pattern(
     let pattern = Arc::new(Pattern::parse(&text)?);
     let limit = settings.pattern_matches;
     auth::authorize(shared, caller, Action::Read, pattern.resource())?;
+    let changes_before = shared.naming.watches.changes.load(Ordering::SeqCst);
     let view = newest_view(caller).await;
-    let first = Difference::find(view, Arc::clone(&pattern), request.received_group_keys, limit).await;
+    let wanted = Arc::clone(&pattern);
+    let first = scan(move || Difference::new(request.received_group_keys, wanted.matching(&view), limit)).await;
     let first = first.ok_or_else(connection_closed)?;
     let memory = session.member.share().try_reserve(WATCH_BYTES + 3 * text.len() + first.bytes())?;
 
-    let mut watches = lock(&shared.naming.watches.0);
+    let mut watches = lock(&shared.naming.watches.by_connection);
     if session.is_closed() {
         return Err(connection_closed());
     }
@@ -200,9 +277,11 @@ pub(crate) async fn watch_pattern(
         return Ok(Watched::TooManyPatterns { limit: settings.patterns });
     }
     let watched = if first.is_cut { Watched::TooManyMatches { limit } } else { Watched::All };
-    let changed = Arc::new(Notify::new());
+    let changed = Arc::new(Changed { services: Mutex::new(Some(BTreeSet::new())), woken: Notify::new() });
     // A service may have changed since the view of the first difference.
-    changed.notify_one();
+    if shared.naming.watches.changes.load(Ordering::SeqCst) != changes_before {
+        changed.note(None);
+    }
     let reporter = Reporter {
         session: Arc::clone(session),
         user: caller.user.clone(),
@@ -220,7 +299,7 @@ pub(crate) async fn watch_pattern(
 
 /// Ends a watch, if the connection has it.
 pub(crate) fn unwatch_pattern(shared: &Shared, session: &Session, pattern: &str) {
-    if let Some(own) = lock(&shared.naming.watches.0).get_mut(&session.id) {
+    if let Some(own) = lock(&shared.naming.watches.by_connection).get_mut(&session.id) {
         own.remove(pattern);
     }
 }
@@ -231,7 +310,7 @@ struct Reporter {
     user: Option<String>,
     text: String,
     pattern: Arc<Pattern>,
-    changed: Arc<Notify>,
+    changed: Arc<Changed>,
     limit: usize,
     delay: Duration,
     memory: Charge,
@@ -250,11 +329,18 @@ impl Reporter {
             self.sync("FINISH_FUZZY_WATCH_INIT_NOTIFY", &[], 0, 0).await?;
         }
         loop {
-            self.changed.notified().await;
+            self.changed.woken.notified().await;
             tokio::time::sleep(self.delay).await;
+            // The view is taken afterwards, so it shows these changes.
+            let changed = lock(&self.changed.services).replace(BTreeSet::new());
             let view = auth::until_readable(&self.session.member, self.user.as_deref(), self.pattern.resource()).await;
             let pattern = Arc::clone(&self.pattern);
-            difference = Difference::find(view, pattern, difference.known, self.limit).await?;
+            let limit = self.limit;
+            let next = move || match changed {
+                Some(changed) => difference.next(&view, &pattern, &changed, limit),
+                None => Difference::new(difference.known, pattern.matching(&view), limit),
+            };
+            difference = scan(next).await?;
             self.memory.resize(WATCH_BYTES + 3 * self.text.len() + difference.bytes());
             self.notify(&difference.deleted, DELETED).await?;
             self.notify(&difference.added, ADDED).await?;
@@ -294,6 +380,49 @@ mod tests {
         for pattern in ["", "ord", "rde*", "*rde", "o*s"] {
             assert!(!matches(pattern, "orders"), "{pattern}");
         }
+    }
+
+    fn service(name: &str) -> ServiceName {
+        ServiceName { namespace: "public".to_owned(), group: "G".to_owned(), name: name.to_owned() }
+    }
+
+    /// Creates or deletes a service. Returns the names that the next difference deletes and adds, and its work.
+    fn toggle(state: &mut State, difference: &mut Difference, pattern: &Pattern, name: &str) -> (String, u64) {
+        let mut transaction = state.begin(0);
+        if !transaction.delete(registry::SERVICES, &service(name).key()) {
+            transaction.put(registry::SERVICES, &service(name).key(), b"", state::LeaseId::NONE);
+        }
+        transaction.finish();
+        let changed = BTreeSet::from([Arc::new(service(name))]);
+        let (next, work) = state::Work::of(|| std::mem::take(difference).next(state, pattern, &changed, 2));
+        *difference = next;
+        let told = format!("-{} +{}", difference.deleted.concat(), difference.added.concat());
+        (told.replace("public@@G@@", ""), work.rows_read)
+    }
+
+    #[test]
+    fn a_change_reads_no_other_service_unless_a_match_that_was_left_out_gets_room() {
+        let spec = state::TableSpec { id: registry::SERVICES, name: "services", history: state::History::Kept };
+        let mut state = State::new(&[spec]);
+        let mut transaction = state.begin(0);
+        for number in 0..1000 {
+            transaction.put(registry::SERVICES, &service(&format!("other{number}")).key(), b"", state::LeaseId::NONE);
+        }
+        transaction.finish();
+
+        let pattern = Pattern::parse("public>>G>>*x").unwrap();
+        let mut difference = Difference::default();
+        let steps =
+            ["ax", "bx", "cx", "dx", "dx", "ax", "bx"].map(|name| toggle(&mut state, &mut difference, &pattern, name));
+        assert_eq!(
+            steps.each_ref().map(|(told, _)| &**told),
+            ["- +ax", "- +bx", "- +", "- +", "- +", "-ax +cx", "-bx +"]
+        );
+        assert_eq!(steps.map(|(_, work)| work < 10), [true, true, true, true, true, false, true]);
+
+        let pattern = Pattern::parse("public>>G>>other99*").unwrap();
+        let (count, work) = state::Work::of(|| pattern.matching(&state).count());
+        assert!(count == 11 && work.rows_read < 20, "{count} matches, {work:?}");
     }
 
     #[test]
