@@ -12,6 +12,7 @@ use state::State;
 use tokio::task::JoinHandle;
 
 use super::names::{DATA_ID_LENGTH, GROUP_LENGTH, check_key, check_namespace, covering, fits};
+use super::search::Start;
 use super::{ConfigKey, newest_view, search};
 use crate::auth::{Action, Resource, authorize, until_readable};
 use crate::error::Error;
@@ -93,9 +94,15 @@ impl Pattern {
         *namespace == key.namespace && matches(group, &key.group) && matches(data_id, &key.data_id)
     }
 
+    /// The start of the keys of all matches. Other changes do not wake the watch.
     fn prefix(&self) -> Vec<u8> {
-        let group = covering(&self.parts.group);
-        ConfigKey::prefix(&self.tenant, (!group.is_empty()).then_some(group))
+        let ConfigKey { group, data_id, .. } = &self.parts;
+        let mut prefix = ConfigKey::prefix(&self.tenant, None);
+        prefix.extend(Start::of(group, true).bytes);
+        if !group.contains('*') {
+            prefix.extend(Start::of(data_id, true).bytes);
+        }
+        prefix
     }
 
     /// The configuration of a group key, if its name is valid and matches.
@@ -249,4 +256,16 @@ impl Watch {
 
 fn exists(state: &State, key: &ConfigKey) -> bool {
     state.get(CONFIGS, &key.encode()).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watch_is_woken_only_by_keys_that_begin_like_its_pattern() {
+        let prefixes = ["n>>G>>order*", "n>>G>>order", "n>>G>>*", "n>>G*>>order", "n>>*G>>order"]
+            .map(|text| String::from_utf8(Pattern::parse(text).unwrap().prefix()).unwrap().replace('\0', "/"));
+        assert_eq!(prefixes, ["n/G/order", "n/G/order/", "n/G/", "n/G", "n/"]);
+    }
 }

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use plumbing::pattern::matches;
 use state::{Row, State};
+use tokio::task::coop::consume_budget;
 
 use super::names::{check_namespace, covering};
 use super::{Config, ConfigKey, newest_view, read};
@@ -50,9 +51,12 @@ impl Paging {
 
     /// Whether the item with this index is on the page.
     pub(super) fn contains(self, index: usize) -> bool {
-        index
-            .checked_sub(self.number.saturating_sub(1).saturating_mul(self.size))
-            .is_some_and(|place| place < self.size)
+        index.checked_sub(self.skipped()).is_some_and(|place| place < self.size)
+    }
+
+    /// The number of items on earlier pages.
+    fn skipped(self) -> usize {
+        self.number.saturating_sub(1).saturating_mul(self.size)
     }
 }
 
@@ -63,14 +67,57 @@ pub(crate) struct Found<T> {
     pub(crate) items: Vec<T>,
 }
 
+impl Found<ConfigKey> {
+    /// Counts all keys with a prefix by the index, and reads only those on the page.
+    async fn add_all(&mut self, state: &State, prefix: &[u8], paging: Paging) {
+        let count = state.count(CONFIGS, Bound::Included(prefix), Bound::Excluded(&end_of(prefix)));
+        let skipped = paging.skipped().saturating_sub(self.total);
+        let wanted = count.saturating_sub(skipped).min(paging.size - self.items.len());
+        self.total += count;
+        if wanted == 0 {
+            return;
+        }
+
+        let first = state.count(CONFIGS, Bound::Unbounded, Bound::Excluded(prefix)) + skipped;
+        for place in first..first + wanted {
+            self.items.extend(state.nth(CONFIGS, place).and_then(|(key, _)| ConfigKey::decode(&key)));
+            consume_budget().await;
+        }
+    }
+}
+
+/// The bytes with which a group or a data ID must begin in a key, to match a condition.
+pub(super) struct Start {
+    pub(super) bytes: Vec<u8>,
+    /// Whether each name that begins so matches.
+    is_sufficient: bool,
+}
+
+impl Start {
+    pub(super) fn of(wanted: &str, is_blurred: bool) -> Start {
+        let (bytes, is_sufficient) = match wanted.split_once('*') {
+            Some((start, rest)) if is_blurred => (start.into(), rest.bytes().all(|byte| byte == b'*')),
+            _ if wanted.is_empty() => (Vec::new(), true),
+            _ => ([wanted.as_bytes(), b"\0"].concat(), true),
+        };
+        // A zero byte would reach into the next part of the key.
+        Start { bytes, is_sufficient: is_sufficient && !wanted.contains('\0') }
+    }
+}
+
 impl Search {
+    /// Whether it has a condition beside the names.
+    fn reads_rows(&self) -> bool {
+        [&self.app_name, &self.config_tags, &self.kinds, &self.content].iter().any(|wanted| !wanted.is_empty())
+    }
+
     fn matches(&self, key: &ConfigKey, row: &Row) -> bool {
         let fits =
             |wanted: &str, name: &str| wanted.is_empty() || wanted == name || self.is_blurred && matches(wanted, name);
         if !fits(&self.group, &key.group) || !fits(&self.data_id, &key.data_id) {
             return false;
         }
-        if [&self.app_name, &self.config_tags, &self.kinds, &self.content].iter().all(|wanted| wanted.is_empty()) {
+        if !self.reads_rows() {
             return true;
         }
         let Config { content, details, .. } = decode(row);
@@ -104,20 +151,55 @@ pub(crate) async fn search(
     let group = covering(group);
     let name = covering(data_id);
     authorize(shared, caller, Action::Read, Resource::Config { namespace, group, name })?;
-    let prefix = ConfigKey::prefix(namespace, (!group.is_empty()).then_some(group));
     let view = newest_view(shared).await;
-    let mut total = 0;
-    let mut keys = Vec::new();
-    scan(&view, &prefix, |key, row| {
-        if search.matches(&key, row) {
-            if paging.contains(total) {
-                keys.push(key);
-            }
-            total += 1;
+    let Found { total, items } = find(&view, &search, paging).await;
+    Ok(Found { total, items: read::load(&view, caller, items)? })
+}
+
+/// Seeks the keys that begin like the search's names.
+async fn find(state: &State, search: &Search, paging: Paging) -> Found<ConfigKey> {
+    let group = Start::of(&search.group, search.is_blurred);
+    let data_id = Start::of(&search.data_id, search.is_blurred);
+    let is_sufficient = group.is_sufficient && data_id.is_sufficient && !search.reads_rows();
+    let namespace = ConfigKey::prefix(&search.namespace, None);
+    let groups = [&namespace[..], &group.bytes].concat();
+    let mut found = Found { total: 0, items: Vec::new() };
+    let mut from = Some(groups.clone());
+    while let Some(start) = from.take() {
+        let mut prefix = start;
+        if !data_id.bytes.is_empty() {
+            // The matches lie apart, in one run for each group.
+            let Some(first) = first_key(state, &prefix, &groups) else { break };
+            prefix = ConfigKey::prefix(&search.namespace, Some(&first.group));
+            from = Some(end_of(&prefix));
+            prefix.extend(&data_id.bytes);
         }
-    })
-    .await;
-    Ok(Found { total, items: read::load(&view, caller, keys)? })
+
+        if is_sufficient {
+            found.add_all(state, &prefix, paging).await;
+        } else {
+            let visit = |key: ConfigKey, row: &Row| {
+                if search.matches(&key, row) {
+                    found.items.extend(paging.contains(found.total).then_some(key));
+                    found.total += 1;
+                }
+            };
+            scan(state, &prefix, visit).await;
+        }
+        consume_budget().await;
+    }
+    found
+}
+
+/// The first configuration from this key on, if its key has the prefix.
+fn first_key(state: &State, from: &[u8], prefix: &[u8]) -> Option<ConfigKey> {
+    let mut rows = state.range(CONFIGS, Bound::Included(from), Bound::Unbounded);
+    rows.next().filter(|(key, _)| key.starts_with(prefix)).and_then(|(key, _)| ConfigKey::decode(key))
+}
+
+/// A key above all with this prefix. No text in UTF-8 has the byte 0xff.
+fn end_of(prefix: &[u8]) -> Vec<u8> {
+    [prefix, &[0xff]].concat()
 }
 
 /// Visits the formal variants whose keys have this prefix.
@@ -167,6 +249,55 @@ mod tests {
         scan(&state, &ConfigKey::prefix("a", None), |key, _| visited.push(key)).await;
         assert_eq!(visited, keys("a").collect::<Vec<_>>());
         assert_eq!(read::count(&state, "a", None), 2500);
+    }
+
+    /// Three groups of 500 configurations in the namespace `a`, and the same in its neighbours.
+    fn three_groups() -> (State, Vec<ConfigKey>) {
+        let mut keys = Vec::new();
+        for namespace in ["", "a", "ab"] {
+            for group in ["G", "GH", "K"] {
+                keys.extend((0..500).map(|number| ConfigKey::new(namespace, group, &number.to_string())));
+            }
+        }
+        keys.sort();
+        let mut state = State::new(&SPECS);
+        let mut transaction = state.begin(0);
+        keys.iter().for_each(|key| transaction.put(CONFIGS, &key.encode(), b"", LeaseId::NONE));
+        transaction.finish();
+        (state, keys)
+    }
+
+    fn by_names(group: &str, data_id: &str, is_blurred: bool) -> Search {
+        Search { namespace: "a".into(), group: group.into(), data_id: data_id.into(), is_blurred, ..Search::default() }
+    }
+
+    #[tokio::test]
+    async fn a_page_that_is_sought_equals_that_of_a_full_scan() {
+        let (state, keys) = three_groups();
+        let row = state.get(CONFIGS, &keys[0].encode()).unwrap();
+        for group in ["", "*", "G", "G*", "*H", "G*H", "L", "G\x0012"] {
+            for data_id in ["", "**", "12", "12*", "*12", "1*2", "none"] {
+                for (is_blurred, number, size) in [(true, 1, 7), (true, 2, 7), (true, 3, 400), (false, 1, usize::MAX)] {
+                    let search = by_names(group, data_id, is_blurred);
+                    let all: Vec<_> =
+                        keys.iter().filter(|key| key.namespace == "a" && search.matches(key, row)).collect();
+                    let page: Vec<_> = all.iter().copied().skip((number - 1) * size).take(size).cloned().collect();
+                    let found = find(&state, &search, Paging { number, size }).await;
+                    assert_eq!((found.total, found.items), (all.len(), page), "{search:?}, page {number}");
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_page_costs_what_it_shows() {
+        let (state, _) = three_groups();
+        for (group, data_id, number) in [("", "", 100), ("G", "", 40), ("G*", "*", 70), ("K", "7", 1), ("", "1*", 20)] {
+            let before = state::Work::so_far();
+            let found = find(&state, &by_names(group, data_id, true), Paging { number, size: 10 }).await;
+            let work = state::Work::since(before);
+            assert!(!found.items.is_empty() && work.rows_read < 40, "{group} {data_id}: {work:?}");
+        }
     }
 
     #[test]
