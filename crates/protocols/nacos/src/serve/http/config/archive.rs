@@ -53,6 +53,9 @@ pub(super) struct Entry {
     pub(super) content: Vec<u8>,
 }
 
+/// For a file that is too large. An export has no such limit.
+const ADVICE: &str = "export and import one group at a time, or raise the limit";
+
 /// Unpacks all files. The error names the entry that is damaged or exceeds a limit.
 pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
     let mut archive = ZipArchive::new(Cursor::new(packed)).map_err(|error| match last_entry_name(packed) {
@@ -71,7 +74,7 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
         }
         has_manifest |= super::manifest::is_manifest(&name);
         if entries.len() == limits.entries + usize::from(has_manifest) {
-            let text = refuse(format!("exceeds nacos.max_zip_entries = {}: split the file", limits.entries));
+            let text = refuse(format!("exceeds nacos.max_zip_entries = {}: {ADVICE}", limits.entries));
             return Err(Cause::limit("nacos.max_zip_entries", text));
         }
         let file = archive.by_index(index).map_err(|error| refuse(format!("is unreadable: {error}")))?;
@@ -80,7 +83,7 @@ pub(super) fn read(packed: &[u8], limits: Limits) -> Result<Vec<Entry>, Cause> {
         let unpacked = file.take((room as u64).saturating_add(1)).read_to_end(&mut content);
         unpacked.map_err(|error| refuse(format!("is damaged: {error}")))?;
         room = room.checked_sub(content.len()).ok_or_else(|| {
-            let text = refuse(format!("exceeds nacos.max_zip_bytes = {} when unpacked: split the file", limits.bytes));
+            let text = refuse(format!("exceeds nacos.max_zip_bytes = {} when unpacked: {ADVICE}", limits.bytes));
             Cause::limit("nacos.max_zip_bytes", text)
         })?;
         entries.push(Entry { name, content });
@@ -160,6 +163,7 @@ mod tests {
         assert_eq!(read(&packed, LIMITS).unwrap(), entries());
         let error = read(&packed, Limits { bytes: 1999, ..LIMITS }).unwrap_err().text;
         assert!(error.contains("\"G/second\" exceeds nacos.max_zip_bytes = 1999"), "{error}");
+        assert!(error.contains("export and import one group at a time"), "{error}");
         let error = read(&packed, Limits { entries: 1, ..LIMITS }).unwrap_err().text;
         assert!(error.contains("\"G/second\" exceeds nacos.max_zip_entries = 1"), "{error}");
     }
