@@ -5,7 +5,7 @@ use std::sync::Arc;
 use frontend::view::{Browser, Client, Page, Summary};
 use frontend::{MetricsPage, ProtocolView};
 
-use crate::browser::{CONNECTION_LIMIT, INSTANCES_HELD};
+use crate::browser::{CONNECTION_LIMIT, HEALTH_CHECKS_LATE, INSTANCES_HELD};
 use crate::browser::{LISTENERS_REFUSED, LOCKS_UNSUPPORTED, TOKENS_REFUSED};
 use crate::front_end::HOLDS;
 use crate::serve::{Shared, now_milliseconds};
@@ -34,6 +34,7 @@ impl ProtocolView for Shared {
             .figure("old_versions_bytes", crate::prepare::history::bytes(&view))
             .problem(INSTANCES_HELD.critical().with_count(registry::held_count(&view, HOLDS.clients)))
             .problem(self.configs.refused_listeners.report(now_milliseconds(), LISTENERS_REFUSED.warning()))
+            .problem(HEALTH_CHECKS_LATE.warning().with_count(self.naming.late_checks.count()).local())
             .problem(tokens)
             .problem(locks)
             .problem(full.with_count(u64::from(limit > 0 && self.sessions.len() >= limit)).local())

@@ -13,6 +13,9 @@ frontend::labels! {
                 "请为其配置节点地址。`conclave import follow nacos --status` 可列出全部。";
         CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
             advice: "Raise nacos.connections.", "请调大 nacos.connections。";
+        HEALTH_CHECKS_LATE = "health_checks_late": "persistent instances whose health checks are late", "健康检查延迟的持久化实例";
+            advice: "Deregister retired instances, or raise nacos.concurrent_health_checks.",
+                "请注销已下线的实例，或调大 nacos.concurrent_health_checks。";
         INSTANCES_HELD = "instances_held": "clients that fell silent together, and whose instances stay listed",
             "同时失联但实例仍被保留的客户端";
             advice: "Check their network, load balancer, DNS and password. If they are dead, run `conclave nacos end-hold`.",

@@ -26,7 +26,7 @@ use frontend::view::{Browser, ResourceKind, Text};
 use self::accounts::{ROLES, USERS};
 pub(crate) use self::labels::{BRIDGE_BROKEN, BRIDGE_REFUSALS, OLD_APPLICATIONS};
 pub(crate) use self::labels::{
-    CONNECTION_LIMIT, INSTANCES_HELD, LABELS, LISTENERS_REFUSED, LOCKS_UNSUPPORTED, TOKENS_REFUSED,
+    CONNECTION_LIMIT, HEALTH_CHECKS_LATE, INSTANCES_HELD, LABELS, LISTENERS_REFUSED, LOCKS_UNSUPPORTED, TOKENS_REFUSED,
 };
 use crate::auth;
 use crate::error::Error;

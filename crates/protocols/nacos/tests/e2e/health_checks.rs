@@ -64,3 +64,54 @@ async fn an_http_check_sends_its_path_and_headers_and_follows_the_status() {
     status.store(204, Ordering::Relaxed);
     wait_for_health(&member, port, true).await;
 }
+
+/// Registers unhealthy instances that accept an HTTP check, and never answer it.
+async fn register_silent(member: &Member, count: usize) -> Vec<TcpListener> {
+    ok(member, "POST /v1/ns/service?serviceName=retired&ephemeral=false", &[]).await;
+    let request = "PUT /v1/ns/cluster?serviceName=retired&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true";
+    ok(member, request, &[("healthChecker", r#"{"type":"HTTP","path":"/"}"#)]).await;
+    let mut listeners = Vec::new();
+    for _ in 0..count {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let request =
+            format!("POST /v1/ns/instance?serviceName=retired&ip=127.0.0.1&port={port}&ephemeral=false&healthy=false");
+        ok(member, &request, &[]).await;
+        listeners.push(listener);
+    }
+    listeners
+}
+
+#[tokio::test]
+async fn unhealthy_instances_that_hang_do_not_delay_the_checks_of_healthy_ones() {
+    let slow = [("nacos.health_check_timeout", "1m"), ("nacos.concurrent_health_checks", "1")];
+    let member = Member::alone(&[FAST_CHECKS, &slow].concat()).await;
+    let silent = register_silent(&member, 1).await;
+    let _hanging_check = silent[0].accept().await.unwrap();
+
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let client = Client::connect(&member, "naming").await;
+    client.ok("PersistentInstanceRequest", registration("database", port)).await;
+    wait_for_health(&member, port, false).await;
+}
+
+#[tokio::test]
+async fn the_status_warns_while_rounds_of_checks_are_late() {
+    let short = [("nacos.health_check_timeout", "20ms"), ("nacos.concurrent_health_checks", "1")];
+    let member = Member::alone(&[FAST_CHECKS, &short].concat()).await;
+    let silent = register_silent(&member, 6).await;
+    let is_late = || member.view.summary().problems.iter().any(|one| one.kind == "health_checks_late" && one.count > 0);
+    eventually("the warning", async || is_late()).await;
+    for listener in silent {
+        let port = listener.local_addr().unwrap().port();
+        ok(
+            &member,
+            &format!("DELETE /v1/ns/instance?serviceName=retired&ip=127.0.0.1&port={port}&ephemeral=false"),
+            &[],
+        )
+        .await;
+    }
+    eventually("the end of the warning", async || !is_late()).await;
+}

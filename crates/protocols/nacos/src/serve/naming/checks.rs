@@ -1,9 +1,13 @@
 //! Health checks of persistent instances: which member probes an instance, and when results change its health. Only a change is
 //! written to the log.
+//!
+//! A silent instance takes a whole timeout in each round. So healthy and unhealthy instances have separate rounds, and many dead
+//! instances do not delay the news of the next one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use node::{Status, StreamId, View};
 use registry::{Address, CheckKind, Cluster, ServiceName, SetHealth};
@@ -13,8 +17,8 @@ use super::probe::probe;
 use crate::serve::Shared;
 use crate::tables::configs::md5_of;
 
-/// For each instance, the results in a row that contradict its stored health, and that health.
-type Streaks = BTreeMap<(ServiceName, Address), (bool, usize)>;
+/// For each instance, the results in a row that contradict its stored health.
+type Streaks = BTreeMap<(ServiceName, Address), usize>;
 
 /// An instance that this member checks.
 struct Target {
@@ -24,12 +28,27 @@ struct Target {
     is_healthy: bool,
 }
 
-/// Checks this member's instances in rounds, until the future is dropped.
-pub(super) async fn run(shared: &Arc<Shared>) {
-    let settings = &shared.settings.naming;
-    if !settings.has_checks {
-        return;
+/// The numbers of unhealthy and of healthy instances whose last check began late.
+#[derive(Default)]
+pub(crate) struct LateChecks([AtomicU64; 2]);
+
+impl LateChecks {
+    pub(crate) fn count(&self) -> u64 {
+        self.0.iter().map(|count| count.load(Ordering::Relaxed)).sum()
     }
+}
+
+/// Checks this member's instances, until the future is dropped.
+pub(super) async fn run(shared: &Arc<Shared>) {
+    if shared.settings.naming.has_checks {
+        tokio::join!(run_rounds(shared, true), run_rounds(shared, false));
+    }
+}
+
+/// Checks the instances with this stored health.
+async fn run_rounds(shared: &Arc<Shared>, is_healthy: bool) {
+    let settings = &shared.settings.naming;
+    let late = &shared.naming.late_checks.0[usize::from(is_healthy)];
     let mut streaks = Streaks::new();
     let mut empty_at = None;
     loop {
@@ -42,14 +61,16 @@ pub(super) async fn run(shared: &Arc<Shared>) {
         // Without a leader no result can be stored, and this member may be the one that is cut off.
         if is_idle || status.leader.is_none() {
             streaks.clear();
+            late.store(0, Ordering::Relaxed);
             continue;
         }
         let among = members.clone();
-        let Ok(targets) = tokio::task::spawn_blocking(move || targets(&view, &status.name, &among)).await else {
+        let Ok(targets) = tokio::task::spawn_blocking(move || targets(&view, is_healthy, &status.name, &among)).await
+        else {
             continue;
         };
         empty_at = targets.is_empty().then_some((revision, members));
-        streaks = round(shared, targets, streaks).await;
+        streaks = round(shared, targets, streaks, late).await;
     }
 }
 
@@ -65,15 +86,17 @@ fn checker<'a>(members: &'a [String], address: &Address) -> Option<&'a str> {
     members.iter().max_by_key(|member| md5_of(&format!("{member} {address}"))).map(String::as_str)
 }
 
-fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
+fn targets(view: &View, is_healthy: bool, own_name: &str, members: &[String]) -> Vec<Target> {
     let mut targets = Vec::new();
     let default = Arc::new(Cluster::default());
     for (service, row) in registry::services(view, None, None).filter(|(_, row)| row.persistent) {
         let clusters: BTreeMap<_, _> = row.clusters.into_iter().map(|(name, one)| (name, Arc::new(one))).collect();
         // An instance of Eureka has its own lease and status, also in a persistent service.
         for listed in registry::instances(view, &service).into_iter().filter(|listed| !listed.is_ephemeral()) {
+            if listed.instance.healthy != is_healthy {
+                continue;
+            }
             let address = listed.instance.address;
-            let is_healthy = listed.instance.healthy;
             let cluster = clusters.get(&address.cluster).unwrap_or(&default);
             if cluster.check() != CheckKind::None && checker(members, &address) == Some(own_name) {
                 targets.push(Target { service: service.clone(), address, cluster: Arc::clone(cluster), is_healthy });
@@ -83,29 +106,36 @@ fn targets(view: &View, own_name: &str, members: &[String]) -> Vec<Target> {
     targets
 }
 
-/// Checks each target once, and returns the streaks that go on.
-async fn round(shared: &Arc<Shared>, targets: Vec<Target>, mut earlier: Streaks) -> Streaks {
+/// Checks each target once, and returns the streaks that go on. `late` counts the checks that have waited too long for their turn.
+async fn round(shared: &Arc<Shared>, targets: Vec<Target>, mut earlier: Streaks, late: &AtomicU64) -> Streaks {
+    let settings = &shared.settings.naming;
+    let due = Instant::now() + settings.check_interval + settings.check_timeout;
+    let mut late_now = 0;
     let mut waiting = targets.into_iter();
     let mut running = JoinSet::new();
     let mut streaks = Streaks::new();
     loop {
-        for target in waiting.by_ref().take(shared.settings.naming.concurrent_checks - running.len()) {
+        if late_now == 0 && Instant::now() > due {
+            late_now = waiting.len() as u64;
+            late.store(late_now, Ordering::Relaxed);
+        }
+
+        for target in waiting.by_ref().take(settings.concurrent_checks - running.len()) {
             let shared = Arc::clone(shared);
             let key = (target.service.clone(), target.address.clone());
-            let streak = earlier.remove(&key).filter(|(was_healthy, _)| *was_healthy == target.is_healthy);
-            running.spawn(async move {
-                let streak = check(&shared, &target, streak.map_or(0, |(_, count)| count)).await;
-                (key, (target.is_healthy, streak))
-            });
+            let streak = earlier.remove(&key).unwrap_or(0);
+            running.spawn(async move { (key, check(&shared, &target, streak).await) });
         }
         match running.join_next().await {
-            Some(Ok((key, streak))) if streak.1 > 0 => {
+            Some(Ok((key, streak))) if streak > 0 => {
                 streaks.insert(key, streak);
             }
             Some(_) => {}
-            None => return streaks,
+            None => break,
         }
     }
+    late.store(late_now, Ordering::Relaxed);
+    streaks
 }
 
 /// Probes a target that has contradicted its stored health `streak` times, and returns the new count.

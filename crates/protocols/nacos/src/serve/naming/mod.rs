@@ -56,6 +56,7 @@ pub(crate) struct Naming {
     pub(crate) tcp_checks: AtomicU64,
     /// Health checks by HTTP since the member's start.
     pub(crate) http_checks: AtomicU64,
+    pub(crate) late_checks: checks::LateChecks,
 }
 
 /// Pushes changes, renews the leases of connections, and checks persistent instances, until the future is dropped.

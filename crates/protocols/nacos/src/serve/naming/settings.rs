@@ -44,7 +44,7 @@ settings::section! {
         check_timeout as "health_check_timeout": Duration = seconds(1) => Time(milliseconds(10), seconds(60));
         /// Number of equal results in a row that change the health of a persistent instance.
         check_times as "health_check_times": usize = 3 => Count(1, 100);
-        /// Maximum number of health checks that one member runs at a time.
+        /// Maximum number of health checks that one member runs at a time on healthy instances. Unhealthy ones get as many.
         concurrent_checks as "concurrent_health_checks": usize = 64 => Count(1, 10_000);
     }
 }
