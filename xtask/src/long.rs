@@ -128,6 +128,7 @@ fn tools_of(program: &str) -> &'static [Tool] {
         "operations" => &[Tool::Etcd, Tool::Kafka, Tool::Redis, Tool::RocketMq, Tool::Utilities],
         "chart" | "kubernetes" => &[Tool::Utilities],
         "clients" => &[Tool::Etcd, Tool::Utilities, Tool::ZooKeeper],
+        "bench growth" => &[Tool::Etcd, Tool::ZooKeeper],
         "bench workers" => &[Tool::Etcd, Tool::GoWorkers],
         "bench console" | "screenshots" => &[Tool::Chromium],
         _ => &[],

@@ -69,6 +69,12 @@ pub(crate) enum Benchmark {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
+    /// CPU time of each feature at a usual size and at ten times that; names choose rows, and `-- --help` lists the options
+    Growth {
+        /// What the benchmark is told
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Memory and CPU time of each member of 30 idle clusters for etcd
     Clusters {
         /// What the benchmark is told
@@ -103,6 +109,7 @@ pub(crate) fn run(root: &Path, benchmark: &Benchmark) -> anyhow::Result<ExitCode
         Benchmark::Redis { arguments } => long::trial(root, "bench redis", arguments),
         Benchmark::Neighbours { arguments } => long::trial(root, "bench neighbours", arguments),
         Benchmark::Footprint { arguments } => long::trial(root, "bench footprint", arguments),
+        Benchmark::Growth { arguments } => long::trial(root, "bench growth", arguments),
         Benchmark::Clusters { arguments } => long::trial(root, "bench clusters", arguments),
         Benchmark::Placement { tables } => placement::run(root, tables),
         Benchmark::Workers { arguments } => long::trial(root, "bench workers", arguments),

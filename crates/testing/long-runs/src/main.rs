@@ -30,6 +30,7 @@ const SUBCOMMANDS: &[Subcommand] = &[
     ("bench console", || bench::console::main().report()),
     ("bench eureka", || bench::eureka::main().report()),
     ("bench footprint", || bench::footprint::main().report()),
+    ("bench growth", || bench::growth::main().report()),
     ("bench kafka", || bench::kafka::main().report()),
     ("bench nacos", || bench::nacos::main().report()),
     ("bench neighbours", || bench::neighbours::main().report()),

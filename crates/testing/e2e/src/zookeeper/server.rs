@@ -108,7 +108,9 @@ impl RealServer {
         Ok(RealServer { process, address: address.to_owned() })
     }
 
-    pub(super) fn process(&self) -> u32 {
+    /// The number of its process.
+    #[must_use]
+    pub fn process(&self) -> u32 {
         self.process.number()
     }
 

@@ -4,6 +4,7 @@ pub(crate) mod clusters;
 pub(crate) mod console;
 pub(crate) mod eureka;
 pub(crate) mod footprint;
+pub(crate) mod growth;
 pub(crate) mod kafka;
 pub(crate) mod nacos;
 pub(crate) mod neighbours;

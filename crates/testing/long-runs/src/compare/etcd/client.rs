@@ -11,10 +11,10 @@ use prost::bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 use super::endpoint::Endpoint;
 
-pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const TRANSACTION: &str = "/etcdserverpb.KV/Txn";
-pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 
 /// Bytes that a server may send before they are read.
 const WINDOW: u32 = 1 << 20;

@@ -1,6 +1,6 @@
 //! Loads by etcd's protocol, and the real etcd.
 
-mod client;
+pub(crate) mod client;
 pub(crate) mod endpoint;
 pub(crate) mod load;
 pub(crate) mod peers;
