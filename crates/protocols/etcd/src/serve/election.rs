@@ -65,7 +65,7 @@ impl Election for Shared {
         let prefix = prefix(&request.into_inner().name);
         let leader = |view: &View| {
             queue_readable(view, &caller, &prefix).map_err(|refusal| undecorated(refusal.into()))?;
-            self.leader_in(view, &prefix).ok_or_else(|| Status::unknown("election: no leader"))
+            self.leader_in(view, &prefix, None).ok_or_else(|| Status::unknown("election: no leader"))
         };
         self.respond(view, leader).await
     }
@@ -102,8 +102,13 @@ impl Shared {
         if response.succeeded { Ok(response.header.unwrap_or_default()) } else { Err(not_leader()) }
     }
 
-    fn leader_in(&self, view: &View, prefix: &[u8]) -> Option<LeaderResponse> {
-        let (key, row) = oldest(view, prefix)?;
+    /// A `former` leader whose key is still there spares the look at all candidates: later ones are younger.
+    fn leader_in(&self, view: &View, prefix: &[u8], former: Option<&(Bytes, i64)>) -> Option<LeaderResponse> {
+        let still_leading = former.and_then(|(key, created)| {
+            let row = view.get(KEYS, key).filter(|row| signed(row.created()) == *created)?;
+            Some((key.clone(), row.clone()))
+        });
+        let (key, row) = still_leading.or_else(|| oldest(view, prefix))?;
         let header = self.header_at(signed(view.revision()), view.term);
         Some(LeaderResponse { header: Some(header), kv: Some(key_value(key, &row)) })
     }
@@ -147,16 +152,17 @@ async fn observe(
     let mailbox = shared.handle.mailbox();
     let mut shown = None;
     let mut token = 0;
-    let mut leading_key = None;
+    // The key of the leader, and its creation revision.
+    let mut leading: Option<(Bytes, i64)> = None;
     loop {
         // Announced before each look, so that no change falls between looking and waiting.
         token += 1;
         // New candidates are younger than the leader, so only a change of its own key matters.
-        mailbox.watch(
-            KEYS,
-            leading_key.clone().map_or_else(|| Interest::Prefix(prefix.clone()), Interest::Exact),
-            token,
-        );
+        let interest = match &leading {
+            Some((key, _)) => Interest::Exact(key.clone()),
+            None => Interest::Prefix(prefix.clone()),
+        };
+        mailbox.watch(KEYS, interest, token);
         mailbox.unwatch(token - 1);
         while mailbox.try_recv().is_some() {}
         let view = shared.handle.view();
@@ -164,11 +170,12 @@ async fn observe(
             let _ = responses.send(Err(undecorated(refusal.into()))).await;
             return;
         }
-        let leader = shared.leader_in(&view, &prefix);
+        let leader = shared.leader_in(&view, &prefix, leading.as_ref());
         let seen = leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.mod_revision));
-        let key = seen.as_ref().map(|(key, _)| key.clone());
-        let is_watched = key == leading_key;
-        leading_key = key;
+        let now_leading =
+            leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.create_revision));
+        let is_watched = now_leading == leading;
+        leading = now_leading;
         if let Some(leader) = leader.filter(|_| seen != shown) {
             shown = seen;
             // The buffer for the largest response stays until the stream ends.
