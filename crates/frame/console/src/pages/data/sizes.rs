@@ -33,9 +33,11 @@ pub(super) async fn add_to(listing: &mut Listing, place: &Place, caller: &Caller
     if !(has_page(place) && is_small && has_folders) || place.context().console.scans.available_permits() == 0 {
         return;
     }
-    let Ok(SizesReport { folders, is_complete: true }) = read(place, caller, folder).await else { return };
+    let Ok(SizesReport { mut folders, is_complete: true }) = read(place, caller, folder).await else { return };
+    folders.sort_unstable_by(|one, other| one.name[..].cmp(&other.name[..]));
     for row in listing.rows.iter_mut().filter(|row| row.kind == RowKind::Folder) {
-        let inside = folders.iter().filter(|size| size.name.starts_with(&row.name));
+        let first = folders.partition_point(|size| size.name[..] < row.name[..]);
+        let inside = folders[first..].iter().take_while(|size| size.name.starts_with(&row.name));
         if let Some((items, bytes)) = inside.map(|size| (size.items, size.bytes)).reduce(|a, b| (a.0 + b.0, a.1 + b.1))
         {
             *row = row.clone().field("items", items).field("folder_bytes", bytes);
