@@ -12,13 +12,21 @@ pub struct Now {
     /// Monotonic nanoseconds since an arbitrary start. Used for timeouts, deadlines and leases.
     pub nanoseconds: u64,
     /// Wall-clock milliseconds since 1970. Written into rows and shown to people. It decides only the first revision
-    /// after a restore.
+    /// after a restore, and the [fixed ends](crate::Protocol::fixed_end) of leases.
     pub unix_milliseconds: u64,
+    /// The microseconds of the wall clock beyond those milliseconds.
+    pub microseconds: u16,
 }
 
 impl Now {
     pub(crate) fn monotonic(self) -> Monotonic {
         Monotonic::from_nanos(self.nanoseconds)
+    }
+
+    /// The wall clock in microseconds, but later than `previous`. A clock that was set back by over a second starts anew.
+    pub(crate) fn unix_microseconds_after(self, previous: u64) -> u64 {
+        let now = self.unix_milliseconds.saturating_mul(1000).saturating_add(self.microseconds.into());
+        if now <= previous && previous - now < 1_000_000 { previous.saturating_add(1) } else { now }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The interface through which the leader calls a protocol to decide requests and to expire leases.
 
 use bytes::Bytes;
-use state::{LeaseId, TableId, TableSpec, Transaction};
+use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use crate::NodeId;
 
@@ -124,6 +124,12 @@ pub trait Protocol: Send + Sync {
     /// How its leases are renewed. The default is safe for every protocol, and lets a new leader add the most time.
     fn lease_renewal(&self) -> LeaseRenewal {
         LeaseRenewal::Unconfirmed
+    }
+
+    /// The Unix time in milliseconds at which a lease is meant to end, if its client named such a time. A new leader then
+    /// adds no time for an outage, but still gives the grace.
+    fn fixed_end(&self, _state: &State, _lease: LeaseId) -> Option<u64> {
+        None
     }
 
     /// Notes that the state's revision is the first of a restored ensemble. Each founder calls it on its own copy, and

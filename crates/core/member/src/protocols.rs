@@ -5,9 +5,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use state::TableId;
+use state::{LeaseId, State, TableId};
 
-use crate::containment::holds;
+use crate::containment::{contain, holds};
 use crate::{Limits, Protocol, ProtocolId};
 
 /// A larger request is never urgent, even if [`Protocol::is_urgent`] returns true.
@@ -62,6 +62,12 @@ impl Protocols {
     #[must_use]
     pub fn is_urgent(&self, id: ProtocolId, request: &[u8]) -> bool {
         request.len() <= URGENT_BYTES && self.find(id).is_some_and(|protocol| holds(id, || protocol.is_urgent(request)))
+    }
+
+    /// See [`Protocol::fixed_end`]. A panic of the protocol counts as `None`.
+    pub(crate) fn fixed_end(&self, id: ProtocolId, state: &State, lease: LeaseId) -> Option<u64> {
+        let protocol = self.find(id)?;
+        contain(id, u64::MAX, || protocol.fixed_end(state, lease)).ok()?
     }
 
     pub(crate) fn find(&self, id: ProtocolId) -> Option<&Arc<dyn Protocol>> {

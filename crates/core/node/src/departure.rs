@@ -68,6 +68,12 @@ impl Handle {
         LEFT_AT.scope(left_at, work).await
     }
 
+    /// Whether [`Handle::finish_without_client`] was called for this handle's client.
+    #[must_use]
+    pub fn is_without_client(&self) -> bool {
+        self.meter().is_some_and(|meter| meter.left_at.get().is_some())
+    }
+
     /// Whether the server may begin the client's next request, also after [`Handle::finish_without_client`].
     #[must_use]
     pub fn may_serve_next_request(&self) -> bool {

@@ -15,6 +15,16 @@ use std::sync::Arc;
 use crate::table::TableId;
 use crate::tree::{Range, Tree, Value};
 
+/// The leader's deadlines of leases, which no state holds.
+pub trait LeaseClock {
+    /// The milliseconds that a lease of `state` has left, or `None` if the leader does not know.
+    ///
+    /// Times count in whole milliseconds of the clock. So a grant with this TTL gives a deadline in the same millisecond.
+    ///
+    /// If the lease is overdue, the leader discards the decision, ends the lease, and decides the request again.
+    fn remaining_milliseconds(&self, state: &crate::State, lease: LeaseId) -> Option<u64>;
+}
+
 /// A lease's number, chosen by its protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaseId(pub i64);

@@ -94,7 +94,7 @@ pub use import::{ImportError, RowNumbers};
 pub use incremental::IncrementalApply;
 pub use interest::Interest;
 pub use key::Key;
-pub use lease::{Lease, LeaseId, LeaseIter, LeaseRows};
+pub use lease::{Lease, LeaseClock, LeaseId, LeaseIter, LeaseRows};
 pub use retention::Retained;
 pub use row::Row;
 pub use state::{Lineage, State};

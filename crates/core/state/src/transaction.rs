@@ -21,7 +21,7 @@ use crate::delta::{BuilderMark, DeltaBuilder, MAX_ROW_BYTES};
 use crate::feed::{Pending, deletion_bytes};
 use crate::history::HistoryError;
 use crate::key::Key;
-use crate::lease::LeaseId;
+use crate::lease::{LeaseClock, LeaseId};
 use crate::state::State;
 use crate::table::TableId;
 use crate::work::{self, Work};
@@ -48,6 +48,9 @@ pub struct Transaction<'a> {
     peer_protocol: u16,
     /// See [`Transaction::set_deletion_room`].
     deletion_room: u64,
+    /// The part of the time below a millisecond.
+    microseconds: u16,
+    lease_clock: Option<&'a dyn LeaseClock>,
 }
 
 /// A point to which a transaction can roll back. While it exists, writes copy the tree nodes that they change.
@@ -83,6 +86,8 @@ impl<'a> Transaction<'a> {
             decision_records: DEFAULT_DECISION_RECORDS,
             peer_protocol: u16::MAX,
             deletion_room: u64::MAX,
+            microseconds: 0,
+            lease_clock: None,
         }
     }
 
@@ -145,6 +150,26 @@ impl<'a> Transaction<'a> {
     /// The leader's Unix time that the delta carries.
     pub fn time_milliseconds(&self) -> u64 {
         self.time_milliseconds
+    }
+
+    /// The same time in microseconds. A leader gives each decision another one.
+    pub fn time_microseconds(&self) -> u64 {
+        self.time_milliseconds.saturating_mul(1000).saturating_add(self.microseconds.into())
+    }
+
+    /// Adds up to 999 microseconds to the time of [`State::begin`].
+    pub fn set_microseconds(&mut self, microseconds: u16) {
+        self.microseconds = microseconds;
+    }
+
+    /// The leader's deadlines. A decision in the background has none.
+    pub fn lease_clock(&self) -> Option<&'a dyn LeaseClock> {
+        self.lease_clock
+    }
+
+    /// Sets [`Transaction::lease_clock`].
+    pub fn set_lease_clock(&mut self, clock: &'a dyn LeaseClock) {
+        self.lease_clock = Some(clock);
     }
 
     /// The version of the peer protocol that all members support. Rows in the format of a later one must not be written.

@@ -41,7 +41,11 @@ impl VirtualClock {
     #[must_use]
     pub fn now(&self, at: u64) -> Now {
         let wall = EPOCH_MILLISECONDS + at / MILLISECOND;
-        Now { nanoseconds: self.monotonic(at), unix_milliseconds: wall.saturating_add_signed(self.wall_shift) }
+        Now {
+            nanoseconds: self.monotonic(at),
+            unix_milliseconds: wall.saturating_add_signed(self.wall_shift),
+            microseconds: 0,
+        }
     }
 
     /// The true time, not before `at`, at which the monotonic clock reaches `shown`. `None` while the clock is frozen.

@@ -68,7 +68,7 @@ fn nanoseconds(time: Duration) -> u64 {
 }
 
 fn clock(time: Duration) -> Now {
-    Now { nanoseconds: nanoseconds(time), unix_milliseconds: nanoseconds(time) / 1_000_000 }
+    Now { nanoseconds: nanoseconds(time), unix_milliseconds: nanoseconds(time) / 1_000_000, microseconds: 0 }
 }
 
 fn others(id: NodeId) -> impl Iterator<Item = NodeId> {

@@ -104,7 +104,7 @@ fn protocols() -> Vec<Arc<dyn Protocol>> {
 }
 
 fn clock(now: u64) -> Now {
-    Now { nanoseconds: now * MILLISECOND, unix_milliseconds: now }
+    Now { nanoseconds: now * MILLISECOND, unix_milliseconds: now, microseconds: 0 }
 }
 
 fn start(disk: &mut Disk, options: &Options, now: u64, rng: &mut Rng) -> Verdict<Member> {

@@ -41,7 +41,7 @@ pub(super) fn options(data: &Path) -> Options {
 pub(super) fn shared(data: &Path) -> Arc<Shared> {
     let limits = Limits::default();
     let options = Options { limits, ..options(data) };
-    let now = Now { nanoseconds: 1, unix_milliseconds: 1 };
+    let now = Now { nanoseconds: 1, unix_milliseconds: 1, microseconds: 0 };
     let member = Member::restore(options.of_member(false), Vec::new(), Recovered::default(), State::new(&[]), now, 1);
     let Published { state, index, term, members } = member.published();
     let view = View { state, index, term, members };

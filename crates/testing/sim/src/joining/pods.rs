@@ -153,7 +153,7 @@ impl World {
     }
 
     fn clock(&self) -> Now {
-        Now { nanoseconds: self.now * MILLISECOND, unix_milliseconds: self.now }
+        Now { nanoseconds: self.now * MILLISECOND, unix_milliseconds: self.now, microseconds: 0 }
     }
 
     fn start(&mut self, pod: usize) -> Verdict {

@@ -155,7 +155,7 @@ impl Machines {
     }
 
     fn turn(&mut self, id: NodeId, answers: &mut Vec<Answered>) -> Result<(), String> {
-        let now = Now { nanoseconds: self.now, unix_milliseconds: self.now / MILLISECOND };
+        let now = Now { nanoseconds: self.now, unix_milliseconds: self.now / MILLISECOND, microseconds: 0 };
         let machine = self.machine(id);
         let replayed = machine.member.replayed();
         let (effects, work) = Work::of(|| {

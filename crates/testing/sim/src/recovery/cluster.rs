@@ -81,7 +81,7 @@ impl Cluster {
     }
 
     pub(super) fn clock(&self) -> Now {
-        Now { nanoseconds: self.now * MILLISECOND, unix_milliseconds: self.now }
+        Now { nanoseconds: self.now * MILLISECOND, unix_milliseconds: self.now, microseconds: 0 }
     }
 
     pub(super) fn member(&self, machine: usize) -> Option<&Member> {

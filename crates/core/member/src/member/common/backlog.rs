@@ -76,7 +76,7 @@ impl Backlog {
         self.add(&request).push(source, request, is_urgent);
     }
 
-    /// Takes back a request that needs another step. It stays before the later ones of its stream.
+    /// Takes back a request that needs another step or attempt. It stays before the later ones of its stream.
     pub(in crate::member) fn resume(&mut self, request: Request) {
         self.add(&request).push_front(request.source(), request);
     }
@@ -120,6 +120,11 @@ impl Backlog {
     pub(in crate::member) fn first_arrival(&self, protocol: ProtocolId) -> Option<Monotonic> {
         let queue = self.queues.iter().find(|queue| queue.protocol == protocol)?;
         queue.requests.firsts().filter(|request| !request.is_begun()).map(|request| request.arrived).min()
+    }
+
+    /// The number of a protocol's connections and streams that have a request here.
+    pub(in crate::member) fn flow_count(&self, protocol: ProtocolId) -> usize {
+        self.queues.iter().find(|queue| queue.protocol == protocol).map_or(0, |queue| queue.requests.flow_count())
     }
 
     pub(in crate::member) fn bytes(&self) -> usize {

@@ -141,6 +141,10 @@ impl<K: Ord + Hash + Copy, T> FairQueue<K, T> {
         self.order.is_empty()
     }
 
+    pub(super) fn flow_count(&self) -> usize {
+        self.order.len()
+    }
+
     pub(in crate::member) fn contains(&self, key: K) -> bool {
         self.slots.contains_key(&key)
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use state::{LeaseId, State, Work};
+use state::{LeaseClock, LeaseId, State, Work};
 
 use super::request::Request;
 use crate::containment::{Interruption, contain};
@@ -22,7 +22,7 @@ pub(in crate::member) enum Task {
 #[derive(Clone, Copy)]
 pub(in crate::member) struct Call {
     pub(in crate::member) context: Context,
-    pub(in crate::member) unix_milliseconds: u64,
+    pub(in crate::member) unix_microseconds: u64,
     /// The version of the feature level in force.
     pub(in crate::member) peer_protocol: u16,
     /// See [`state::Transaction::set_deletion_room`].
@@ -51,10 +51,15 @@ impl Task {
         state: &mut State,
         call: &Call,
         limits: &Limits,
+        lease_clock: Option<&dyn LeaseClock>,
     ) -> (Result<Decided, Interruption>, Work) {
         let revision = state.revision();
         let decide = || {
-            let mut transaction = state.begin(call.unix_milliseconds);
+            let mut transaction = state.begin(call.unix_microseconds / 1000);
+            transaction.set_microseconds((call.unix_microseconds % 1000) as u16);
+            if let Some(lease_clock) = lease_clock {
+                transaction.set_lease_clock(lease_clock);
+            }
             transaction.postpone_above(call.deleted_at_once);
             transaction.keep_decisions(limits.decision_records);
             transaction.set_peer_protocol(call.peer_protocol);
@@ -108,7 +113,7 @@ pub struct JobResult {
 impl Job {
     /// Calls the protocol on the job's copy of the state.
     pub(super) fn execute(mut self) -> JobResult {
-        let (decided, work) = self.task.run(self.protocol.as_ref(), &mut self.state, &self.call, &self.limits);
+        let (decided, work) = self.task.run(self.protocol.as_ref(), &mut self.state, &self.call, &self.limits, None);
         JobResult { number: self.number, decided, work }
     }
 }

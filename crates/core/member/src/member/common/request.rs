@@ -40,7 +40,7 @@ pub(in crate::member) struct Request {
     pub(in crate::member) bytes: Bytes,
     /// When the request arrived.
     pub(in crate::member) arrived: Monotonic,
-    /// When its first step began. Only traces show it.
+    /// When the leader first called its protocol.
     pub(in crate::member) began: Option<Monotonic>,
     /// The position at which the protocol continues a request of several steps. Empty before the first step.
     pub(in crate::member) cursor: Bytes,

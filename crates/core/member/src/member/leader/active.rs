@@ -4,12 +4,15 @@
 //! *urgent*, which exempts them from its flow control. `awake` is a time, on a clock that omits pauses
 //! of this process.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod expiry;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use raft::{Index, LogId, NodeId, Tag, Term};
-use state::{Lease, LeaseId, State};
+use state::{LeaseClock, LeaseId, State};
 
+use self::expiry::Sighting;
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
 use super::decision::Decider;
@@ -19,18 +22,18 @@ use super::old_versions::give_way;
 use super::pipeline::{Pipeline, Tail};
 use super::quota::is_near;
 use super::replies::BarrierRequest;
-use super::report::{Report, Tally};
+use super::report::Report;
 use super::unsettled::Unsettled;
 use super::verdict::RefusedHere;
 use crate::clock::{Awake, Duration, Monotonic};
 use crate::containment::Interruption;
 use crate::member::common::backlog::{Backlog, Next};
-use crate::member::common::job::{Call, JobResult, Task};
+use crate::member::common::job::{Call, Decided, JobResult, Task};
 use crate::member::common::request::{Request, Requester, Response, not_leader};
 use crate::member::leases::ages::LeaseAges;
 use crate::member::leases::checkpoints::Checkpoints;
 use crate::message::{Decline, LeaderResponse};
-use crate::{Batch, Context, Expiry, LeaseRenewal, Limits, Now, Protocol, ProtocolId};
+use crate::{Batch, Context, Expiry, Limits, Now, Protocol, ProtocolId};
 
 /// A background deletion that takes at most this many turns blocks the other protocols. A longer one reserves revisions
 /// for them: see [`super::background`].
@@ -45,6 +48,8 @@ pub(in crate::member) struct LeaderState {
     history: HistoryBound,
     /// The cost of this turn's decisions, in rows. Requests may spend one step, and so may each protocol's expiries.
     spent: u64,
+    /// The time of the last decision. Clients use it to tell requests apart.
+    unix_microseconds: u64,
 }
 
 /// The leader's next input for Raft.
@@ -58,9 +63,6 @@ pub(super) enum RaftRequest {
 impl LeaderState {
     /// An entry takes no further decision once it has this many changes.
     const CHANGES_PER_ENTRY: u64 = 10_000;
-
-    /// The most leases that expire in one turn, so that a mass expiry does not delay the heartbeat.
-    const EXPIRIES_PER_TURN: usize = 256;
 
     /// Starts to lead. `tail` is the log after `committed`, and `backlog` holds the requests from the warm-up.
     ///
@@ -81,6 +83,7 @@ impl LeaderState {
             checkpoints: Checkpoints::new(awake),
             history: HistoryBound::default(),
             spent: 0,
+            unix_microseconds: 0,
         })
     }
 
@@ -180,7 +183,7 @@ impl LeaderState {
             && self.decider.pipeline.has_capacity(limits)
         {
             let next = self.decider.backlog.next_protocol(|protocol, is_urgent| {
-                (is_urgent || !urgent_only) && self.is_open(protocol, is_urgent, protocols, limits)
+                (is_urgent || !urgent_only) && self.takes_requests(protocol, is_urgent, protocols, limits)
             });
             let mut request = match next.and_then(|protocol| self.decider.backlog.pop_of(protocol)) {
                 Some(Next::Decide(request)) => request,
@@ -190,8 +193,8 @@ impl LeaderState {
                 }
                 None => break,
             };
+            self.decider.report.requests += u64::from(request.began.is_none());
             request.began.get_or_insert(context.now.monotonic());
-            self.decider.report.requests += u64::from(!request.is_begun());
             let has_tables = protocols.optional_tables(request.protocol).is_subset(&context.level.tables);
             match protocols.find(request.protocol) {
                 Some(protocol) if has_tables => self.decide_one(context, protocol, Task::Request(request)),
@@ -217,11 +220,12 @@ impl LeaderState {
             }
         };
         let is_exclusive = protocol.writes_other_tables();
+        self.unix_microseconds = context.now.unix_microseconds_after(self.unix_microseconds);
         let call = Call {
             peer_protocol: context.level.version,
             deletion_room: deletion_room(context, self.decider.working.state()),
             context: Context { random: context.random.next(), origin, term: self.term.0, expiry },
-            unix_milliseconds: context.now.unix_milliseconds,
+            unix_microseconds: self.unix_microseconds,
             limit: if is_exclusive { u64::MAX } else { limits.background_cost() },
             deleted_at_once: if is_exclusive { usize::MAX } else { limits.deleted_per_turn },
         };
@@ -229,11 +233,30 @@ impl LeaderState {
         let is_near = source.is_some() && is_near(context, protocol.as_ref(), self.decider.working.state());
         let before = is_near.then(|| self.decider.working.state().clone());
         let revision = self.decider.working.state().revision();
-        let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits);
+        let sighting = match &task {
+            Task::Request(request) => {
+                Some(Sighting::new(context, &self.decider.deadlines, &self.decider.backlog, request))
+            }
+            Task::Expiry(..) => None,
+        };
+        let clock = sighting.as_ref().map(|sighting| sighting as &dyn LeaseClock);
+        let (decided, work) = task.run(protocol.as_ref(), self.decider.working.state_mut(), &call, limits, clock);
+        let overdue = sighting.map(Sighting::into_overdue).unwrap_or_default();
         // A deletion is counted before it runs, so an interrupted call may report more work than it did.
         let cost = work.cost().min(call.limit);
         self.spent += cost;
         self.decider.report.of(id).cost += cost;
+        if !overdue.is_empty()
+            && let Task::Request(request) = task
+        {
+            if !matches!(decided, Ok(Decided { delta: None, .. })) {
+                self.decider.undo(context);
+            }
+            self.decider.backlog.resume(request);
+            self.decider.backlog.charge(id, source, cost);
+            return self.expire_before_request(context, protocol, overdue);
+        }
+
         match decided {
             Ok(decided) if !decided.is_postponed => {
                 self.decider.conclude(context, protocol.as_ref(), task, decided, before, None);
@@ -267,92 +290,22 @@ impl LeaderState {
         self.decider.backlog.charge(id, source, cost);
     }
 
+    fn takes_requests(
+        &self,
+        protocol: ProtocolId,
+        is_urgent: bool,
+        protocols: &[Arc<dyn Protocol>],
+        limits: &Limits,
+    ) -> bool {
+        !self.decider.deadlines.is_waiting(protocol.0) && self.is_open(protocol, is_urgent, protocols, limits)
+    }
+
     /// Whether a protocol may decide now. Its uncommitted bytes delay all protocols, so they are bounded.
     fn is_open(&self, protocol: ProtocolId, is_urgent: bool, protocols: &[Arc<dyn Protocol>], limits: &Limits) -> bool {
         let uncommitted =
             self.decider.pipeline.uncommitted().of(protocol) + self.decider.working.uncommitted().of(protocol);
         let has_capacity = uncommitted < limits.protocol_window_bytes() && !self.decider.pipeline.waits_for_disk();
         (is_urgent || has_capacity) && !self.background.waits_for_background(&self.decider, protocol, protocols)
-    }
-
-    /// Resets the turn's budget, continues the background decision, and lets the protocols end their expired leases.
-    /// The work is bounded, however many rows are attached to the leases.
-    pub(in crate::member) fn expire(&mut self, context: &mut DecisionContext<'_>) {
-        let protocols = context.protocols;
-        let limits = context.limits;
-        self.spent = 0;
-        if self.decider.working.is_sealed() && !self.background.has_branch() {
-            self.decider.working.drop_savepoint();
-        }
-        self.background.advance(&mut self.decider, context);
-        self.decider.deadlines.fill(self.decider.working.state(), context.lease_ages);
-        if self.decider.deadlines.is_due(context.awake) {
-            // A waiting urgent request may be the heartbeat that renews a lease.
-            self.decide_some(context, true);
-            self.spent = 0;
-        }
-        if !self.decider.working.takes_more(limits) || !self.decider.pipeline.has_capacity(limits) {
-            return;
-        }
-        let mut spent = Tally::default();
-        let mut arrivals = BTreeMap::new();
-        for (id, is_renewed, deadline) in self.decider.deadlines.take_due(context.awake, Self::EXPIRIES_PER_TURN) {
-            let Some(&Lease { owner, ttl_milliseconds, .. }) = self.decider.working.state().lease(id) else { continue };
-            let Some(protocol) = protocols.find(ProtocolId(owner)) else {
-                // This release lacks the lease's protocol. The next leader may have it.
-                self.decider.retry_expiry(context, id, is_renewed);
-                continue;
-            };
-            // A logged renewal looks like any other request, so the lease waits for requests from before its deadline.
-            let may_be_renewed = ttl_milliseconds > 0
-                && protocol.lease_renewal() == LeaseRenewal::Logged
-                && arrivals
-                    .entry(owner)
-                    .or_insert_with(|| self.decider.backlog.first_arrival(protocol.id()))
-                    .is_some_and(|arrived| came_in_time(context, arrived, deadline));
-            if may_be_renewed || !self.is_open(protocol.id(), ttl_milliseconds > 0, protocols, limits) {
-                self.decider.deadlines.defer(id, ttl_milliseconds, deadline, context.awake);
-                self.decider.deadlines.restore_renewed(id, is_renewed);
-            } else if spent.of(protocol.id()) < limits.step_rows && self.decider.working.takes_more(limits) {
-                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
-                spent.add(protocol.id(), usize::try_from(std::mem::take(&mut self.spent)).unwrap_or(limits.step_rows));
-            } else {
-                self.decider.deadlines.ran_out(id, ttl_milliseconds, deadline, context.awake);
-                self.decider.deadlines.restore_renewed(id, is_renewed);
-            }
-        }
-    }
-
-    /// Spends one step on a protocol's overdue leases, before its next request goes to the background. Otherwise a
-    /// series of long requests would keep them alive for ever. Leases with keepalives stay, because a keepalive may
-    /// wait behind that request.
-    fn expire_before_background(
-        &mut self,
-        context: &mut DecisionContext<'_>,
-        protocol: &Arc<dyn Protocol>,
-        arrived: Monotonic,
-    ) {
-        if protocol.lease_renewal() != LeaseRenewal::Logged {
-            return;
-        }
-        let limits = context.limits;
-        let owner = protocol.id();
-        let most = self.spent.saturating_add(limits.step_rows as u64);
-        let arrived = self.decider.backlog.first_arrival(owner).map_or(arrived, |first| first.min(arrived));
-        for (id, is_renewed, deadline) in self.decider.deadlines.overdue(context.awake).collect::<Vec<_>>() {
-            if self.spent >= most
-                || !self.decider.working.takes_more(limits)
-                || self.background.waits_for_background(&self.decider, owner, context.protocols)
-            {
-                break;
-            }
-            if !came_in_time(context, arrived, deadline)
-                && self.decider.working.state().lease(id).is_some_and(|lease| lease.owner == owner.0)
-            {
-                self.decider.deadlines.forget(id);
-                self.decide_one(context, protocol, Task::Expiry(id, is_renewed));
-            }
-        }
     }
 
     /// Schedules fresh lease checkpoints. A peer that has just connected may have lost its lease ages in a restart.
@@ -444,7 +397,7 @@ impl LeaderState {
 
     /// Whether another turn could make progress at once.
     pub(super) fn has_work(&self, protocols: &[Arc<dyn Protocol>], limits: &Limits, now: Now, awake: Awake) -> bool {
-        let is_open = |protocol, is_urgent| self.is_open(protocol, is_urgent, protocols, limits);
+        let is_open = |protocol, is_urgent| self.takes_requests(protocol, is_urgent, protocols, limits);
         let has_requests = self.decider.backlog.is_ready(is_open) && !self.decider.gathers(limits, now);
         let waits = has_requests || self.leases_are_due(awake) || self.checkpoints.is_due(awake);
         self.background.has_background_work() || (waits && self.decider.pipeline.has_capacity(limits))
@@ -533,10 +486,4 @@ impl LeaderState {
     pub(in crate::member) fn branched(&mut self, follower: NodeId, after: Option<u64>) {
         self.background.branched(follower, after);
     }
-}
-
-/// Whether a request arrived before a deadline that has passed. The two times are of different clocks, so their ages
-/// are compared.
-fn came_in_time(context: &DecisionContext<'_>, arrived: Monotonic, deadline: Awake) -> bool {
-    context.now.monotonic().since(arrived) > context.awake.since(deadline)
 }

@@ -87,7 +87,7 @@ impl Decider {
                 None => self.report.of(protocol.id()).expired += 1,
                 // The protocol only set the TTL to zero. Calling it again in each turn would only fill the log.
                 Some(left) if left.ttl_milliseconds == 0 && is_idle => {
-                    self.deadlines.defer(lease, 0, context.awake, context.awake);
+                    self.deadlines.defer(lease, left.owner, 0, context.awake, context.awake);
                 }
                 // A TTL of zero means an expiry in steps, and the next step is scheduled. Otherwise the expiry failed.
                 Some(left) if left.ttl_milliseconds == 0 && self.deadlines.knows(lease) => {}
@@ -123,7 +123,7 @@ impl Decider {
     /// Schedules another attempt to end a lease, if the lease still exists.
     pub(super) fn retry_expiry(&mut self, context: &DecisionContext<'_>, id: LeaseId, is_renewed: bool) {
         if let Some(lease) = self.working.state().lease(id) {
-            self.deadlines.postpone(id, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
+            self.deadlines.postpone(id, lease.owner, lease.ttl_milliseconds, RETRY_MILLISECONDS, context.awake);
             self.deadlines.restore_renewed(id, is_renewed);
         }
     }
@@ -141,8 +141,8 @@ impl Decider {
         let decoded = Delta::decode(&delta).expect("a delta that was just encoded is well formed");
         for edit in decoded.edits() {
             match edit.expect("a delta that was just encoded is well formed") {
-                Edit::Grant { lease, ttl_milliseconds, .. } => {
-                    self.deadlines.granted(lease, ttl_milliseconds, awake);
+                Edit::Grant { lease, ttl_milliseconds, owner } => {
+                    self.deadlines.granted(lease, owner, ttl_milliseconds, awake);
                     without_ttl = Some(lease).filter(|_| ttl_milliseconds == 0);
                 }
                 Edit::Revoke { lease } => {

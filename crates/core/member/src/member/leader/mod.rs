@@ -151,7 +151,7 @@ impl Leader {
         debug_assert!(tail.len() as u64 == unapplied, "a new leader starts from its whole log");
         self.replayed += weight as u64;
         let (since, backlog) = self.warm_up.finish();
-        lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()));
+        lease_ages.begin_to_lead(tail.iter().filter_map(|(_, batch)| batch.as_ref()), now.unix_milliseconds);
         match LeaderState::new(consensus.soft_state().term, machine.state(), tail, environment.clock.awake(), backlog) {
             Ok(mut leading) => {
                 if restored::is_marked(&Roster::of(consensus.raft().membership())) {

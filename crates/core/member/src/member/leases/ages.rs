@@ -18,7 +18,7 @@ use state::{Delta, Edit, Lease, LeaseId, State};
 
 use crate::clock::{Awake, Duration, Led};
 use crate::member::common::environment::Environment;
-use crate::{Batch, LeaseRenewal, Protocols};
+use crate::{Batch, LeaseRenewal, ProtocolId, Protocols};
 
 /// The grace of [`LeaseRenewal::Logged`]. Many such leases are meant to run out, so it is short.
 const LOGGED_GRACE_MILLISECONDS: u64 = 2_000;
@@ -38,6 +38,7 @@ pub(super) struct Inheritance {
 pub(in crate::member) struct LeaseAges {
     /// The kind of renewal, indexed by the ID of the protocol that owns the lease.
     renewals: [LeaseRenewal; 256],
+    protocols: Protocols,
     /// The total time for which this member has observed a running leader.
     led: Led,
     /// The term and the awake clock's time at which a leader was last observed.
@@ -48,6 +49,8 @@ pub(in crate::member) struct LeaseAges {
     written: BTreeMap<LeaseId, Led>,
     /// When this member last began to lead.
     elected: Led,
+    /// The same moment by the wall clock.
+    elected_unix_milliseconds: u64,
     /// The leases in the entries that were unapplied at `elected`. They have no age.
     unapplied: BTreeSet<LeaseId>,
 }
@@ -56,9 +59,17 @@ impl LeaseAges {
     pub(in crate::member) fn new(protocols: &Protocols) -> LeaseAges {
         let mut renewals = [LeaseRenewal::Unconfirmed; 256];
         protocols.iter().for_each(|protocol| renewals[usize::from(protocol.id().0)] = protocol.lease_renewal());
-        let written = BTreeMap::new();
-        let unapplied = BTreeSet::new();
-        LeaseAges { renewals, led: Led::START, seen: None, loaded: Led::START, written, elected: Led::START, unapplied }
+        LeaseAges {
+            renewals,
+            protocols: protocols.clone(),
+            led: Led::START,
+            seen: None,
+            loaded: Led::START,
+            written: BTreeMap::new(),
+            elected: Led::START,
+            elected_unix_milliseconds: 0,
+            unapplied: BTreeSet::new(),
+        }
     }
 
     /// Advances `led` by the time since this term's leader was last observed, but by at most `timeout`.
@@ -102,8 +113,13 @@ impl LeaseAges {
     }
 
     /// Records the start of this member's leadership. `tail` holds its unapplied entries.
-    pub(in crate::member) fn begin_to_lead<'a>(&mut self, tail: impl Iterator<Item = &'a Batch>) {
+    pub(in crate::member) fn begin_to_lead<'a>(
+        &mut self,
+        tail: impl Iterator<Item = &'a Batch>,
+        unix_milliseconds: u64,
+    ) {
         self.elected = self.led;
+        self.elected_unix_milliseconds = unix_milliseconds;
         self.unapplied = tail.flat_map(leases_in).collect();
     }
 
@@ -162,6 +178,17 @@ impl LeaseAges {
         Inheritance { left, grace: budget - left }
     }
 
+    /// [`LeaseAges::inherit`], but a lease with a [fixed end](crate::Protocol::fixed_end) gains nothing from an outage. Its holder was
+    /// promised that time and no more.
+    pub(super) fn inherit_in(&self, state: &State, id: LeaseId, lease: &Lease) -> Inheritance {
+        let usual = self.inherit(id, lease);
+        let Some(end) = self.protocols.fixed_end(ProtocolId(lease.owner), state, id) else { return usual };
+
+        let by_clock = end.saturating_sub(self.elected_unix_milliseconds);
+        let left = by_clock.max(self.grace(lease)).min(usual.left);
+        Inheritance { left, grace: usual.grace.saturating_sub(left.saturating_sub(by_clock)) }
+    }
+
     /// The time for which the lease had certainly not been renewed when this member began to lead.
     fn age_at_election(&self, id: LeaseId, lease: &Lease) -> Duration {
         // The former leader may have acknowledged a renewal that the log does not show.
@@ -217,7 +244,7 @@ pub(super) mod tests {
         transaction.grant(ID, 30_000, 1);
         let grant = Batch::seal(&[transaction.finish().unwrap()]);
         let left = |ages: &mut LeaseAges, tail: Option<&Batch>| {
-            ages.begin_to_lead(tail.into_iter());
+            ages.begin_to_lead(tail.into_iter(), 0);
             ages.inherit(ID, state.lease(ID).unwrap()).left
         };
         let mut ages = ages(LeaseRenewal::Logged);
@@ -235,7 +262,7 @@ pub(super) mod tests {
     fn a_stalled_log_takes_no_time_from_a_lease_whose_touches_it_may_hide() {
         let mut ages = ages(LeaseRenewal::Unconfirmed);
         (0..100).for_each(|second| ages.observe_leader(Term(1), Awake::from_millis(second * 1000), SECOND));
-        ages.begin_to_lead(std::iter::empty());
+        ages.begin_to_lead(std::iter::empty(), 0);
         let lease = Lease { ttl_milliseconds: 10_000, remaining_milliseconds: 9_500, owner: 1 };
         assert_eq!(ages.inherit(ID, &lease), Inheritance { left: 10_000, grace: 9_000 });
     }

@@ -226,7 +226,7 @@ mod tests {
                 let mut transaction = state.begin(0);
                 transaction.grant(LeaseId(id), seconds * 1000, 1);
                 transaction.finish();
-                deadlines.granted(LeaseId(id), seconds * 1000, at(0));
+                deadlines.granted(LeaseId(id), 1, seconds * 1000, at(0));
             }
             Bench { state, deadlines, checkpoints: Checkpoints::new(at(0)) }
         }

@@ -3,9 +3,13 @@
 //! A keepalive is one write into a map: no log entry, and no scan. The queue of deadlines is lazy: a renewed lease
 //! moves to its true deadline only when it reaches the front. So a lease is checked about once per TTL, however often
 //! it is renewed. Each turn handles a bounded number of leases, so that a million of them delay no heartbeat.
+//! Each protocol has its own queue, so that they delay no lease of another protocol either.
 //!
 //! Invariant: **a lease ends only if a majority has confirmed the leader after its deadline.** A leader that is cut off
 //! hears no renewal. It could commit such an expiry later, when the cut heals or when it is elected again.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,10 +23,8 @@ use crate::message::Remaining;
 #[derive(Clone, Debug, Default)]
 pub(in crate::member) struct Deadlines {
     leases: BTreeMap<LeaseId, Deadline>,
-    /// Every lease that is not in `unconfirmed`, ordered by the time [slot](SLOT) of its next check.
-    queue: BTreeSet<(u64, LeaseId)>,
-    /// The overdue leases that wait for a confirmation. Their slot is their deadline in nanoseconds.
-    unconfirmed: BTreeSet<(u64, LeaseId)>,
+    /// By the protocol that owns the leases.
+    queues: BTreeMap<u8, Queue>,
     /// The start of the newest round in which a majority has confirmed this leader.
     confirmed: Awake,
     /// The leases from earlier leaders that this one has not renewed, each with its unused grace in milliseconds.
@@ -33,6 +35,36 @@ pub(in crate::member) struct Deadlines {
     filling: Option<Filling>,
     /// When the leader was elected.
     elected: Awake,
+}
+
+/// The leases of one protocol, in the order of their checks.
+#[derive(Clone, Debug, Default)]
+struct Queue {
+    /// Every lease that is not in `unconfirmed`, ordered by the time [slot](SLOT) of its next check.
+    slots: BTreeSet<(u64, LeaseId)>,
+    /// The overdue leases that wait for a confirmation. Their slot is their deadline in nanoseconds.
+    unconfirmed: BTreeSet<(u64, LeaseId)>,
+    /// The protocol's requests wait for a confirmation that began at this time or later.
+    awaited: Awake,
+}
+
+impl Queue {
+    /// The lease to check next.
+    fn next_due(&self, awake: Awake, confirmed: Awake) -> Option<LeaseId> {
+        let confirmed = self.unconfirmed.first().filter(|(deadline, _)| *deadline <= confirmed.as_nanos());
+        let queued = self.slots.first().filter(|(slot, _)| *slot <= slot_of(awake));
+        confirmed.or(queued).map(|&(_, lease)| lease)
+    }
+
+    fn needs_confirmation(&self, confirmed: Awake) -> bool {
+        self.awaited > confirmed
+            || self.unconfirmed.last().is_some_and(|(deadline, _)| *deadline > confirmed.as_nanos())
+    }
+
+    fn remove(&mut self, slot: u64, lease: LeaseId) {
+        self.slots.remove(&(slot, lease));
+        self.unconfirmed.remove(&(slot, lease));
+    }
 }
 
 /// A new leader's progress in taking over the leases, in the order of their IDs.
@@ -47,7 +79,8 @@ struct Filling {
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     at: Awake,
-    time_to_live: Duration,
+    /// The TTL in milliseconds, and the owner in the lowest byte.
+    ttl_and_owner: u64,
     /// The slot in the queue, and the bit [`RENEWED`]. A field for that bit would cost eight bytes for each lease.
     slot_and_flag: u64,
 }
@@ -56,6 +89,14 @@ struct Deadline {
 const RENEWED: u64 = 1 << 63;
 
 impl Deadline {
+    fn time_to_live(self) -> Duration {
+        Duration::from_millis(self.ttl_and_owner >> 8)
+    }
+
+    fn owner(self) -> u8 {
+        self.ttl_and_owner.to_le_bytes()[0]
+    }
+
     fn slot(self) -> u64 {
         self.slot_and_flag & !RENEWED
     }
@@ -67,11 +108,11 @@ impl Deadline {
     /// Whether a confirmation that began at this time allows the lease to end. A lease without a TTL needs none: its
     /// end is decided, and no renewal can save it.
     fn is_confirmed_by(self, confirmed: Awake) -> bool {
-        self.at <= confirmed || self.time_to_live == Duration::ZERO
+        self.at <= confirmed || self.time_to_live() == Duration::ZERO
     }
 }
 
-/// The most leases that one turn takes over, or checks for expiry.
+/// The most leases that one turn takes over, or checks for expiry in each protocol.
 const CHECKS_PER_TURN: usize = 4096;
 /// The queue's resolution. Leases expire within one slot after their deadline, never before it.
 const SLOT: Duration = Duration::from_millis(32);
@@ -79,6 +120,11 @@ const SLOT: Duration = Duration::from_millis(32);
 /// The slot that contains this time.
 fn slot_of(time: Awake) -> u64 {
     time.since(Awake::START) / SLOT
+}
+
+/// The first slot that begins at this time or later.
+fn first_slot_from(time: Awake) -> u64 {
+    time.as_nanos().div_ceil(SLOT.as_nanos())
 }
 
 impl Deadlines {
@@ -109,7 +155,7 @@ impl Deadlines {
         let Some(filling) = self.filling else { return };
         let mut last = None;
         for (id, lease) in state.leases_after(filling.after).take(CHECKS_PER_TURN) {
-            self.take_over(ages, id, *lease, filling.since);
+            self.take_over(state, ages, id, *lease, filling.since);
             last = Some(id);
         }
         self.filling = last.map(|id| Filling { after: Some(id), ..filling });
@@ -119,26 +165,24 @@ impl Deadlines {
     pub(in crate::member) fn fill_one(&mut self, state: &State, ages: &LeaseAges, id: LeaseId) {
         let Some(filling) = self.filling else { return };
         if let Some(lease) = state.lease(id) {
-            self.take_over(ages, id, *lease, filling.since);
+            self.take_over(state, ages, id, *lease, filling.since);
         }
     }
 
-    fn take_over(&mut self, ages: &LeaseAges, id: LeaseId, lease: Lease, since: Awake) {
+    fn take_over(&mut self, state: &State, ages: &LeaseAges, id: LeaseId, lease: Lease, since: Awake) {
         if self.leases.contains_key(&id) {
             return;
         }
-        let full = Duration::from_millis(lease.ttl_milliseconds);
-        let Inheritance { left, grace } = ages.inherit(id, &lease);
-        self.insert(id, full, since.saturating_add(Duration::from_millis(left)));
+        let Inheritance { left, grace } = ages.inherit_in(state, id, &lease);
+        self.insert(id, lease.owner, lease.ttl_milliseconds, since.saturating_add(Duration::from_millis(left)));
         self.inherited.insert(id, grace);
     }
 
     /// Starts the TTL of a lease that was just granted.
-    pub(in crate::member) fn granted(&mut self, lease: LeaseId, ttl_milliseconds: u64, awake: Awake) {
-        let time_to_live = Duration::from_millis(ttl_milliseconds);
+    pub(in crate::member) fn granted(&mut self, lease: LeaseId, owner: u8, ttl_milliseconds: u64, awake: Awake) {
         self.inherited.remove(&lease);
         // A repeated grant replaces the earlier deadline and TTL.
-        self.insert(lease, time_to_live, awake.saturating_add(time_to_live));
+        self.insert(lease, owner, ttl_milliseconds, awake.saturating_add(Duration::from_millis(ttl_milliseconds)));
         if ttl_milliseconds == 0 {
             // The protocol ends this lease in steps. The next step is due in the next turn.
             self.queue_at(lease, slot_of(awake));
@@ -149,12 +193,13 @@ impl Deadlines {
     pub(in crate::member) fn postpone(
         &mut self,
         lease: LeaseId,
+        owner: u8,
         ttl_milliseconds: u64,
         least_milliseconds: u64,
         awake: Awake,
     ) {
         let pause = Duration::from_millis(ttl_milliseconds.max(least_milliseconds));
-        self.insert(lease, Duration::from_millis(ttl_milliseconds), awake.saturating_add(pause));
+        self.insert(lease, owner, ttl_milliseconds, awake.saturating_add(pause));
     }
 
     /// Whether this lease has a deadline.
@@ -163,22 +208,36 @@ impl Deadlines {
     }
 
     /// Puts back an expired lease that this turn could not end. It stays due unless it is renewed meanwhile.
-    pub(in crate::member) fn ran_out(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: Awake, awake: Awake) {
-        self.insert(lease, Duration::from_millis(ttl_milliseconds), deadline);
+    pub(in crate::member) fn ran_out(
+        &mut self,
+        lease: LeaseId,
+        owner: u8,
+        ttl_milliseconds: u64,
+        deadline: Awake,
+        awake: Awake,
+    ) {
+        self.insert(lease, owner, ttl_milliseconds, deadline);
         self.queue_at(lease, slot_of(awake));
     }
 
     /// Like [`Deadlines::ran_out`], but the lease is due only in the next slot, because the next turn cannot end it
     /// either.
-    pub(in crate::member) fn defer(&mut self, lease: LeaseId, ttl_milliseconds: u64, deadline: Awake, awake: Awake) {
-        self.ran_out(lease, ttl_milliseconds, deadline, awake);
+    pub(in crate::member) fn defer(
+        &mut self,
+        lease: LeaseId,
+        owner: u8,
+        ttl_milliseconds: u64,
+        deadline: Awake,
+        awake: Awake,
+    ) {
+        self.ran_out(lease, owner, ttl_milliseconds, deadline, awake);
         self.queue_at(lease, slot_of(awake) + 1);
     }
 
     /// Restarts a lease's TTL. Returns false if there is no such lease.
     pub(in crate::member) fn renew(&mut self, lease: LeaseId, awake: Awake) -> bool {
         let Some(deadline) = self.leases.get_mut(&lease) else { return false };
-        deadline.at = awake.saturating_add(deadline.time_to_live);
+        deadline.at = awake.saturating_add(deadline.time_to_live());
         deadline.slot_and_flag |= RENEWED;
         self.inherited.remove(&lease);
         true
@@ -188,8 +247,39 @@ impl Deadlines {
     pub(in crate::member) fn remaining(&self, lease: LeaseId, awake: Awake) -> Option<Remaining> {
         self.leases.get(&lease).map(|deadline| Remaining {
             ttl_milliseconds: deadline.at.since(awake).as_millis(),
-            granted_milliseconds: deadline.time_to_live.as_millis(),
+            granted_milliseconds: deadline.time_to_live().as_millis(),
         })
+    }
+
+    /// The deadline of a lease that this leader has granted or taken over.
+    pub(in crate::member) fn deadline(&self, lease: LeaseId) -> Option<Awake> {
+        self.leases.get(&lease).map(|deadline| deadline.at)
+    }
+
+    /// The deadline that [`Deadlines::fill`] will give a lease.
+    pub(in crate::member) fn coming_deadline(&self, state: &State, ages: &LeaseAges, id: LeaseId) -> Option<Awake> {
+        let since = self.filling?.since;
+        Some(since.saturating_add(Duration::from_millis(ages.inherit_in(state, id, state.lease(id)?).left)))
+    }
+
+    /// Removes a lease whose deadline has passed, ahead of the queue. Returns whether this leader ever renewed it.
+    ///
+    /// `None`: no majority has confirmed the leader since. The lease stays, and its protocol [waits](Deadlines::is_waiting).
+    pub(in crate::member) fn take_early(&mut self, lease: LeaseId) -> Option<bool> {
+        let deadline = *self.leases.get(&lease)?;
+        if !deadline.is_confirmed_by(self.confirmed) {
+            let queue = self.queues.entry(deadline.owner()).or_default();
+            queue.awaited = queue.awaited.max(deadline.at);
+            return None;
+        }
+
+        self.forget(lease);
+        Some(deadline.is_renewed())
+    }
+
+    /// Whether the requests of a protocol wait until a majority confirms the leader.
+    pub(in crate::member) fn is_waiting(&self, owner: u8) -> bool {
+        self.queues.get(&owner).is_some_and(|queue| queue.awaited > self.confirmed)
     }
 
     /// The unused grace of an inherited lease, in milliseconds. `None` once this leader has renewed or granted it.
@@ -197,29 +287,40 @@ impl Deadlines {
         self.inherited.get(&lease).copied()
     }
 
-    /// Removes up to `most` expired leases. Returns each one's ID, whether this leader ever renewed it, and its
-    /// deadline.
+    /// Removes up to `most` expired leases of each protocol. Returns each one's ID, whether this leader ever renewed it,
+    /// and its deadline. The protocols take turns in that list.
     pub(in crate::member) fn take_due(&mut self, awake: Awake, most: usize) -> Vec<(LeaseId, bool, Awake)> {
+        let due = self.queues.iter().filter(|(_, queue)| queue.next_due(awake, self.confirmed).is_some());
+        let owners: Vec<u8> = due.map(|(owner, _)| *owner).collect();
+        let mut expired = Vec::new();
+        for owner in owners {
+            expired.extend(self.take_due_of(owner, awake, most).into_iter().enumerate());
+        }
+
+        expired.sort_unstable();
+        expired.into_iter().map(|(_, lease)| lease).collect()
+    }
+
+    fn take_due_of(&mut self, owner: u8, awake: Awake, most: usize) -> Vec<(LeaseId, bool, Awake)> {
         let mut expired = Vec::new();
         for _ in 0..CHECKS_PER_TURN {
             if expired.len() >= most {
                 break;
             }
 
-            let Some(lease) = self.next_due(awake) else { break };
+            let Some(lease) = self.queues[&owner].next_due(awake, self.confirmed) else { break };
             let deadline = self.leases[&lease];
             self.checks += 1;
 
             // A renewal moves the deadline, but not the place in the queue. Only the deadline decides.
             if deadline.at > awake {
-                self.queue(lease);
+                self.queue_at(lease, first_slot_from(deadline.at));
                 continue;
             }
 
             if !deadline.is_confirmed_by(self.confirmed) {
                 let slot = deadline.at.as_nanos();
-                self.leave_slot(lease, slot);
-                self.unconfirmed.insert((slot, lease));
+                self.leave_slot(lease, slot).unconfirmed.insert((slot, lease));
                 continue;
             }
 
@@ -231,10 +332,11 @@ impl Deadlines {
         expired
     }
 
-    /// Lists expired leases like [`Deadlines::take_due`], but removes none. Includes [deferred](Deadlines::defer)
+    /// Lists a protocol's expired leases like [`Deadlines::take_due`], but removes none. Includes [deferred](Deadlines::defer)
     /// leases.
-    pub(in crate::member) fn overdue(&self, awake: Awake) -> impl Iterator<Item = (LeaseId, bool, Awake)> {
-        let near = self.queue.iter().take_while(move |(slot, _)| *slot <= slot_of(awake) + 1).take(CHECKS_PER_TURN);
+    pub(in crate::member) fn overdue(&self, owner: u8, awake: Awake) -> impl Iterator<Item = (LeaseId, bool, Awake)> {
+        let queued = self.queues.get(&owner).into_iter().flat_map(|queue| &queue.slots);
+        let near = queued.take_while(move |(slot, _)| *slot <= slot_of(awake) + 1).take(CHECKS_PER_TURN);
         near.filter_map(move |&(_, lease)| {
             let deadline = self.leases[&lease];
             let may_end = deadline.at <= awake && deadline.is_confirmed_by(self.confirmed);
@@ -249,19 +351,12 @@ impl Deadlines {
 
     /// Whether a lease may have run out by now.
     pub(in crate::member) fn is_due(&self, awake: Awake) -> bool {
-        self.next_due(awake).is_some()
-    }
-
-    /// The lease to check next.
-    fn next_due(&self, awake: Awake) -> Option<LeaseId> {
-        let confirmed = self.unconfirmed.first().filter(|(deadline, _)| *deadline <= self.confirmed.as_nanos());
-        let queued = self.queue.first().filter(|(slot, _)| *slot <= slot_of(awake));
-        confirmed.or(queued).map(|&(_, lease)| lease)
+        self.queues.values().any(|queue| queue.next_due(awake, self.confirmed).is_some())
     }
 
     /// Whether an overdue lease waits for a majority to confirm the leader.
     pub(in crate::member) fn needs_confirmation(&self) -> bool {
-        self.unconfirmed.last().is_some_and(|(deadline, _)| *deadline > self.confirmed.as_nanos())
+        self.queues.values().any(|queue| queue.needs_confirmation(self.confirmed))
     }
 
     /// Records that a majority has confirmed the leader in a round that began at this time.
@@ -272,214 +367,34 @@ impl Deadlines {
     /// Removes the deadline of a lease.
     pub(in crate::member) fn forget(&mut self, lease: LeaseId) {
         if let Some(deadline) = self.leases.remove(&lease) {
-            self.queue.remove(&(deadline.slot(), lease));
-            self.unconfirmed.remove(&(deadline.slot(), lease));
+            self.queues.entry(deadline.owner()).or_default().remove(deadline.slot(), lease);
         }
         self.inherited.remove(&lease);
     }
 
-    fn insert(&mut self, lease: LeaseId, time_to_live: Duration, at: Awake) {
-        let slot_and_flag = self.leases.get(&lease).map_or(0, |before| before.slot_and_flag);
-        self.leases.insert(lease, Deadline { at, time_to_live, slot_and_flag });
-        self.queue(lease);
-    }
-
-    /// Moves a lease to the slot of its current deadline.
-    fn queue(&mut self, lease: LeaseId) {
-        self.queue_at(lease, self.leases[&lease].at.as_nanos().div_ceil(SLOT.as_nanos()));
+    fn insert(&mut self, lease: LeaseId, owner: u8, ttl_milliseconds: u64, at: Awake) {
+        // A duration saturates below 2^45 milliseconds, which leaves room for the owner.
+        let ttl_and_owner = Duration::from_millis(ttl_milliseconds).as_millis() << 8 | u64::from(owner);
+        let slot = first_slot_from(at);
+        let mut deadline = Deadline { at, ttl_and_owner, slot_and_flag: slot };
+        if let Some(before) = self.leases.get(&lease) {
+            self.queues.entry(before.owner()).or_default().remove(before.slot(), lease);
+            deadline.slot_and_flag |= before.slot_and_flag & RENEWED;
+        }
+        self.leases.insert(lease, deadline);
+        self.queues.entry(owner).or_default().slots.insert((slot, lease));
     }
 
     fn queue_at(&mut self, lease: LeaseId, slot: u64) {
-        self.leave_slot(lease, slot);
-        self.queue.insert((slot, lease));
+        self.leave_slot(lease, slot).slots.insert((slot, lease));
     }
 
     /// Takes a lease out of its present slot, and records the next one. The caller adds it there.
-    fn leave_slot(&mut self, lease: LeaseId, next_slot: u64) {
+    fn leave_slot(&mut self, lease: LeaseId, next_slot: u64) -> &mut Queue {
         let deadline = self.leases.get_mut(&lease).expect("only known leases are queued");
-        self.queue.remove(&(deadline.slot(), lease));
-        self.unconfirmed.remove(&(deadline.slot(), lease));
+        let queue = self.queues.entry(deadline.owner()).or_default();
+        queue.remove(deadline.slot(), lease);
         deadline.slot_and_flag = next_slot | (deadline.slot_and_flag & RENEWED);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn at(milliseconds: u64) -> Awake {
-        Awake::from_millis(milliseconds)
-    }
-
-    impl Deadlines {
-        fn take_expired(&mut self, awake: Awake, most: usize) -> Vec<LeaseId> {
-            self.confirm(awake);
-            self.take_due(awake, most).into_iter().map(|(lease, ..)| lease).collect()
-        }
-    }
-
-    #[test]
-    fn an_expiry_reports_whether_this_leader_renewed_the_lease() {
-        let mut deadlines = Deadlines::of_new_leader(at(1_000));
-        deadlines.granted(LeaseId(1), 1000, at(1_000));
-        deadlines.granted(LeaseId(2), 1000, at(1_000));
-        deadlines.renew(LeaseId(2), at(2_000));
-        deadlines.confirm(at(4_000));
-        assert!(matches!(deadlines.take_due(at(2_000) + SLOT, 10)[..], [(LeaseId(1), false, _)]));
-        assert!(matches!(deadlines.take_due(at(4_000), 10)[..], [(LeaseId(2), true, _)]));
-        deadlines.ran_out(LeaseId(2), 1000, at(3_000), at(4_000));
-        deadlines.restore_renewed(LeaseId(2), true);
-        assert_eq!(deadlines.take_due(at(4_000), 10), [(LeaseId(2), true, at(3_000))]);
-        assert!(deadlines.queue.is_empty());
-        assert_eq!((deadlines.led_milliseconds(at(4_000)), size_of::<Deadline>()), (3000, 24));
-    }
-
-    #[test]
-    fn a_lease_expires_within_a_slot_after_its_deadline_and_never_before() {
-        let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, at(0));
-        assert_eq!(deadlines.take_expired(Awake::from_nanos(999_999_999), 10), []);
-        assert_eq!(deadlines.take_expired(at(1_000) + SLOT, 10), [LeaseId(7)]);
-        assert_eq!(deadlines.take_expired(at(10_000), 10), []);
-    }
-
-    #[test]
-    fn an_overdue_lease_waits_for_a_confirmation_after_its_deadline_unless_it_has_no_ttl() {
-        let mut deadlines = Deadlines::default();
-        for (id, ttl_milliseconds) in [(1, 1_000), (2, 1_000), (3, 1_000), (4, 0)] {
-            deadlines.granted(LeaseId(id), ttl_milliseconds, at(1_000));
-        }
-        deadlines.confirm(at(900));
-        assert_eq!(deadlines.overdue(at(3_000)).count(), 1);
-        assert_eq!(deadlines.take_due(at(3_000), 10), [(LeaseId(4), false, at(1_000))]);
-
-        deadlines.confirm(at(1_999));
-        assert!(deadlines.needs_confirmation() && !deadlines.is_due(at(3_000)));
-
-        deadlines.renew(LeaseId(2), at(3_000));
-        deadlines.forget(LeaseId(3));
-        deadlines.confirm(at(2_000));
-        assert_eq!(deadlines.take_due(at(3_000), 10), [(LeaseId(1), false, at(2_000))]);
-        assert_eq!((deadlines.unconfirmed.len(), deadlines.queue.len()), (0, 1));
-    }
-
-    #[test]
-    fn a_renewed_lease_gets_its_full_time_again() {
-        let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, at(0));
-        assert!(deadlines.renew(LeaseId(7), at(500)));
-        assert_eq!(deadlines.take_expired(at(1_000) + SLOT, 10), []);
-        assert_eq!(deadlines.remaining(LeaseId(7), at(1_000)).map(|left| left.ttl_milliseconds), Some(500));
-        assert_eq!(deadlines.take_expired(at(1_500) + SLOT, 10), [LeaseId(7)]);
-    }
-
-    #[test]
-    fn more_leases_than_a_turn_may_expire_are_expired_in_the_next() {
-        let mut deadlines = Deadlines::default();
-        for id in 0..100 {
-            deadlines.granted(LeaseId(id), 1000, at(0));
-        }
-        let mut expired = Vec::new();
-        for _ in 0..4 {
-            expired.extend(deadlines.take_expired(at(2_000), 30));
-        }
-        expired.sort_unstable();
-        assert_eq!(expired, (0..100).map(LeaseId).collect::<Vec<_>>());
-    }
-
-    #[test]
-    fn a_million_leases_are_taken_over_and_kept_alive_a_bounded_part_at_a_time() {
-        let mut state = State::new(&[]);
-        let leases = 3 * CHECKS_PER_TURN as i64 + 5;
-        let mut transaction = state.begin(0);
-        for id in 1..=leases {
-            transaction.grant(LeaseId(id), 1000, 1);
-        }
-        transaction.finish().expect("leases were granted");
-        let mut deadlines = Deadlines::of_new_leader(at(1_000));
-        let ages = LeaseAges::new(&crate::Protocols::new(Vec::new()));
-        assert!(!deadlines.renew(LeaseId(leases), at(1_000)));
-        // A lease that is renewed before `fill` reaches it is taken over immediately, and only once.
-        deadlines.fill_one(&state, &ages, LeaseId(leases));
-        assert!(deadlines.renew(LeaseId(leases), at(1_000)));
-        let mut turns = 0;
-        while deadlines.is_filling() {
-            deadlines.fill(&state, &ages);
-            turns += 1;
-            assert!(deadlines.leases.len() <= turns * CHECKS_PER_TURN + 1);
-        }
-        assert_eq!((turns, deadlines.leases.len() as i64), (5, leases));
-        // All leases are due in the same slot, and all are renewed. The checks take several turns, and none expires.
-        for id in 1..=leases {
-            deadlines.renew(LeaseId(id), at(1_500));
-        }
-        for turn in 0..4 {
-            assert!(deadlines.is_due(at(2_000) + SLOT), "after {turn} turns");
-            assert_eq!(deadlines.take_expired(at(2_000) + SLOT, 10), []);
-        }
-        assert!(!deadlines.is_due(at(2_000) + SLOT));
-    }
-
-    /// Each lease is checked about once per TTL, however often it is renewed. Finding one expired lease costs only the
-    /// checks of the leases that are due with it.
-    #[test]
-    fn keepalives_cause_no_scan_of_all_leases() {
-        const LEASES: i64 = 100_000;
-        const RENEWALS_PER_SECOND: i64 = LEASES / 20;
-        let mut deadlines = Deadlines::default();
-        for id in 1..=LEASES {
-            // The grants are spread over 20 s, each with a TTL of 60 s.
-            deadlines.granted(LeaseId(id), 60_000, at((id / RENEWALS_PER_SECOND).cast_unsigned() * 1_000));
-        }
-        let mut expired = Vec::new();
-        let mut slots = 0;
-        for second in 20..200u64 {
-            let first = (second.cast_signed() % 20) * RENEWALS_PER_SECOND + 1;
-            for id in first..first + RENEWALS_PER_SECOND {
-                // Lease 77 is never renewed.
-                assert!(id == 77 || deadlines.renew(LeaseId(id), at(second * 1_000)));
-            }
-            for turn in 0..25 {
-                expired.extend(deadlines.take_expired(at(second * 1_000) + Duration::from_millis(turn * 40), 10));
-                slots += 1;
-            }
-        }
-        assert_eq!(expired, [LeaseId(77)]);
-        let times = 200 / 60;
-        assert!(deadlines.checks <= times * LEASES.cast_unsigned(), "{} checks in {slots} turns", deadlines.checks);
-        assert!(deadlines.checks >= LEASES.cast_unsigned(), "each lease was checked");
-    }
-
-    #[test]
-    fn a_repeated_grant_replaces_the_ttl() {
-        let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, at(0));
-        deadlines.granted(LeaseId(7), 3000, at(0));
-        assert_eq!(deadlines.take_expired(at(2_000), 10), []);
-        deadlines.renew(LeaseId(7), at(2_000));
-        assert_eq!(deadlines.take_expired(at(4_000), 10), []);
-        deadlines.granted(LeaseId(7), 500, at(4_000));
-        assert_eq!(deadlines.take_expired(at(5_000), 10), [LeaseId(7)]);
-    }
-
-    #[test]
-    fn a_lease_that_is_gone_leaves_nothing_behind_however_long_it_was_granted_for() {
-        let mut deadlines = Deadlines::default();
-        for id in 1..=1000 {
-            deadlines.granted(LeaseId(id), 9_000_000_000_000, at(0));
-            deadlines.granted(LeaseId(id), 8_000_000_000_000, at(0));
-            deadlines.forget(LeaseId(id));
-        }
-        assert!(deadlines.is_empty() && deadlines.queue.is_empty());
-    }
-
-    #[test]
-    fn a_revoked_lease_that_is_granted_anew_expires_once_at_its_new_time() {
-        let mut deadlines = Deadlines::default();
-        deadlines.granted(LeaseId(7), 1000, at(0));
-        deadlines.forget(LeaseId(7));
-        deadlines.granted(LeaseId(7), 3000, at(0));
-        assert_eq!(deadlines.take_expired(at(2_000), 10), []);
-        assert_eq!(deadlines.take_expired(at(4_000), 10), [LeaseId(7)]);
+        queue
     }
 }

@@ -62,6 +62,7 @@ impl Clock {
         Now {
             nanoseconds: self.nanoseconds(instant),
             unix_milliseconds: u64::try_from(unix.as_millis()).unwrap_or(u64::MAX),
+            microseconds: (unix.subsec_micros() % 1000) as u16,
         }
     }
 

@@ -265,7 +265,11 @@ impl Ensemble {
     }
 
     fn now(&self) -> Now {
-        Now { nanoseconds: self.milliseconds * MILLISECOND, unix_milliseconds: 1_700_000_000_000 + self.milliseconds }
+        Now {
+            nanoseconds: self.milliseconds * MILLISECOND,
+            unix_milliseconds: 1_700_000_000_000 + self.milliseconds,
+            microseconds: 0,
+        }
     }
 
     fn post(&mut self, id: u64, event: Event) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Bytes;
 use node::{Context, LeaseRenewal, Protocol, ProtocolId, Step};
-use state::{LeaseId, TableId, TableSpec, Transaction};
+use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
 use super::generation;
 
@@ -52,6 +52,10 @@ impl Protocol for Guarded {
 
     fn lease_renewal(&self) -> LeaseRenewal {
         self.0.lease_renewal()
+    }
+
+    fn fixed_end(&self, state: &State, lease: LeaseId) -> Option<u64> {
+        self.0.fixed_end(state, lease)
     }
 
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {

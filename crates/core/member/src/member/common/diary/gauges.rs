@@ -172,7 +172,11 @@ mod tests {
         let peer = NodeId(2);
         let mut round_trips = RoundTrips::default();
         let mut pings = Vec::new();
-        let at = |second: u64| Now { nanoseconds: Duration::from_secs(second).as_nanos(), unix_milliseconds: 0 };
+        let at = |second: u64| Now {
+            nanoseconds: Duration::from_secs(second).as_nanos(),
+            unix_milliseconds: 0,
+            microseconds: 0,
+        };
         for second in 1..12 {
             let number = round_trips.due(at(second)).expect("a ping is due every second");
             if round_trips.start_ping(peer, number, at(second)) {

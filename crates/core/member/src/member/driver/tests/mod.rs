@@ -22,6 +22,7 @@ mod log_memory;
 mod membership;
 mod memory;
 mod neighbours;
+mod overdue;
 mod progress;
 mod quota;
 mod scrub;
@@ -69,7 +70,8 @@ const LARGEST: u64 = 128 * 1024;
 /// The main test protocol: a small key-value store with leases.
 struct Shelf;
 
-/// A second test protocol, which the base level lacks. Each request is a key to put.
+/// A second test protocol, which the base level lacks. Each request is a key to put, or [`overdue::QUESTION`].
+/// The ID of a lease may be its negated fixed end.
 struct Annex;
 
 impl Protocol for Annex {
@@ -82,12 +84,19 @@ impl Protocol for Annex {
     }
 
     fn prepare(&self, _: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
+        if request == overdue::QUESTION {
+            return overdue::answer(transaction);
+        }
         transaction.put(ANNEX_TABLE, request, b"", LeaseId::NONE);
         Bytes::copy_from_slice(request)
     }
 
     fn lease_renewal(&self) -> LeaseRenewal {
         LeaseRenewal::Logged
+    }
+
+    fn fixed_end(&self, _: &State, lease: LeaseId) -> Option<u64> {
+        (lease.0 < -1_000_000_000_000).then_some(lease.0.unsigned_abs())
     }
 
     fn expire(&self, _: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
@@ -341,7 +350,7 @@ impl Ensemble {
 
     /// Starts members with empty disks and without connections.
     fn apart(members: u64, limits: Limits, timing: Timing) -> Ensemble {
-        let now = Now { nanoseconds: 1, unix_milliseconds: 1_700_000_000_000 };
+        let now = Now { nanoseconds: 1, unix_milliseconds: 1_700_000_000_000, microseconds: 0 };
         let addresses: Vec<MemberAddress> = (1..=members)
             .map(|id| MemberAddress {
                 id: NodeId(id),

@@ -14,7 +14,7 @@ const M2: NodeId = NodeId(2);
 const M3: NodeId = NodeId(3);
 
 fn at(milliseconds: u64) -> Now {
-    Now { nanoseconds: milliseconds * 1_000_000, unix_milliseconds: 1_700_000_000_000 + milliseconds }
+    Now { nanoseconds: milliseconds * 1_000_000, unix_milliseconds: 1_700_000_000_000 + milliseconds, microseconds: 0 }
 }
 
 fn id(term: u64, index: u64) -> LogId {
