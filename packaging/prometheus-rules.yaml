@@ -18,10 +18,10 @@ groups:
           summary: "{{ $labels.job }} has the problem {{ $labels.kind }}{{ with $labels.protocol }} in {{ . }}{{ end }}"
           action: Run `conclave status`, which names the remedy.
       # A cluster with one application may keep `open_steps`, and one whose admin addresses are local `unreachable_members`.
-      # The other exceptions have the rules below.
+      # The author of a client answers for `unsupported_commands`. The other exceptions have the rules below.
       - alert: ConclaveWarning
         expr: max by (job, protocol, kind) (conclave_problems{severity="warning",
-          kind!~"open_steps|unreachable_members|settings_differ|access_files_differ|mixed_versions|disconnected_members|limit_refusals"}) > 0
+          kind!~"open_steps|unreachable_members|settings_differ|access_files_differ|mixed_versions|disconnected_members|limit_refusals|unsupported_commands"}) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

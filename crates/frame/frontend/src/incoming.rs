@@ -112,9 +112,19 @@ pub struct Connection {
 impl Connection {
     /// Waits for the answer to a request. If the client gives up meanwhile, the request is
     /// [finished without it](Handle::finish_without_client).
-    pub async fn watch_during<F: Future>(&self, mut answered: Pin<&mut F>, member: &Handle) -> F::Output {
+    pub async fn watch_during<F: Future>(&self, answered: Pin<&mut F>, member: &Handle) -> F::Output {
+        self.watch_since(None, answered, member).await
+    }
+
+    /// [`Connection::watch_during`] for a request that may have begun earlier.
+    pub async fn watch_since<F: Future>(
+        &self,
+        began: Option<tokio::time::Instant>,
+        mut answered: Pin<&mut F>,
+        member: &Handle,
+    ) -> F::Output {
         let given_up = async {
-            let began = tokio::time::Instant::now();
+            let began = began.unwrap_or_else(tokio::time::Instant::now);
             self.until_closed().await;
             sleep_until(began + PATIENCE_MIN).await;
         };

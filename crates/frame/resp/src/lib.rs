@@ -38,8 +38,8 @@ pub use number::{format_double, parse_integer};
 pub use reply::{DEPTH_MAX, ReplyReader};
 pub use request::Request;
 pub use server::{
-    Answer, Client, ClientInfo, CommandInfo, Counts, Departure, Mode, REDIS_VERSION, Server, ServerOptions, Service,
-    is_connection_command, select_sections,
+    Answer, Client, ClientInfo, CommandInfo, Counts, Departure, Mode, Place, REDIS_VERSION, Server, ServerOptions,
+    Service, Stage, is_connection_command, select_sections,
 };
 pub use value::{OverLimit, Value, Version};
 pub use write::write_command;

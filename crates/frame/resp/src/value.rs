@@ -156,6 +156,20 @@ impl Value {
         }
     }
 
+    /// The memory that it holds beside its own size.
+    #[must_use]
+    pub fn held_bytes(&self) -> usize {
+        let with_size = |value: &Value| size_of::<Value>() + value.held_bytes();
+        match self {
+            Value::Simple(text) | Value::Error(text) => text.len(),
+            Value::OverLimit(refusal) => refusal.error.len(),
+            Value::Bulk(bytes) | Value::Verbatim(bytes) => bytes.len(),
+            Value::Array(values) | Value::Set(values) | Value::Push(values) => values.iter().map(with_size).sum(),
+            Value::Map(pairs) => pairs.iter().map(|(name, value)| with_size(name) + with_size(value)).sum(),
+            Value::Integer(_) | Value::Null | Value::NullArray | Value::Double(_) | Value::Boolean(_) => 0,
+        }
+    }
+
     /// Whether it is an error.
     #[must_use]
     pub fn is_error(&self) -> bool {

@@ -35,6 +35,9 @@ frontend::labels! {
     problems {
         CONNECTION_LIMIT = "connection_limit": "members that refuse connections", "拒绝连接的节点";
             advice: "Raise redis.connections.", "请调大 redis.connections。";
+        UNSUPPORTED_COMMANDS = "unsupported_commands": "uses of unsupported commands", "使用不支持的命令的次数";
+            advice: "Change the client, or keep it on Redis. Clients may hide the error. The warning ends an hour after the last use.",
+                "请修改客户端，或让它继续使用 Redis。客户端可能会隐藏该错误。最后一次使用一小时后，此警告消失。";
         WAITER_LIMIT = "waiter_limit": "members that let no further client wait for a list", "不再接受客户端等待列表的节点";
             advice: "Raise redis.max_waiters.", "请调大 redis.max_waiters。";
     }

@@ -6,6 +6,9 @@ use resp::Value;
 
 use crate::tables::Database;
 
+/// The peer protocol from which all members read the replies of [`with_unsupported`].
+pub(crate) const UNSUPPORTED_NAMES_VERSION: u16 = 12;
+
 /// One atomic decision.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
@@ -91,9 +94,20 @@ pub(crate) fn exec(database: Database, commands: Vec<Vec<Bytes>>, watches: Vec<W
     encode(database, Kind::Exec(Exec { commands, watches }))
 }
 
+/// The reply to a script that has missed a command or a part of Lua: `?`, that name, a line feed, and the usual reply.
+pub(crate) fn with_unsupported(name: &str, reply: &[u8]) -> Bytes {
+    [b"?", name.as_bytes(), b"\n", reply].concat().into()
+}
+
+/// The name and the usual reply in the result of [`with_unsupported`].
+pub(crate) fn split_unsupported(bytes: &[u8]) -> Option<(&str, &[u8])> {
+    let mut parts = bytes.strip_prefix(b"?")?.splitn(2, |byte| *byte == b'\n');
+    Some((str::from_utf8(parts.next()?).ok()?, parts.next()?))
+}
+
 /// Decodes the leader's reply.
 pub(crate) fn reply(bytes: &[u8]) -> Value {
-    Value::from_bytes(bytes).unwrap_or_else(|error| {
+    Value::from_bytes(split_unsupported(bytes).map_or(bytes, |(_, reply)| reply)).unwrap_or_else(|error| {
         Value::error(format!("ERR the command ran, but this member cannot read the leader's reply: {error}"))
     })
 }

@@ -12,6 +12,7 @@ mod script;
 mod serve;
 mod settings;
 mod tables;
+mod unsupported;
 mod view;
 
 pub use front_end::FRONT_END;

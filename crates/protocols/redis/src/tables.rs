@@ -17,6 +17,9 @@ pub(crate) const BYTES_PER_WORK: usize = 256;
 
 pub(crate) const PROTOCOL: ProtocolId = ProtocolId(15);
 
+/// The peer protocol from which all members read [the mark of an absolute deadline](Entry::is_absolute).
+pub(crate) const ABSOLUTE_DEADLINES_VERSION: u16 = 12;
+
 /// A key: its [`Entry`]. A key with a TTL has a lease of its own. `WATCH` reads the changes of this table.
 pub(crate) const KEYS: TableId = TableId(0xd0);
 /// A channel: a message. `PUBLISH` puts the row and deletes it again, so only the feed keeps the message.

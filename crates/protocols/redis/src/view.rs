@@ -16,12 +16,13 @@ impl ProtocolView for Shared {
         let view = self.member.view();
         let limit = self.settings.listener.connections;
         let is_full = limit > 0 && self.server.client_count() >= limit;
-        Summary::default()
+        let summary = Summary::default()
             .figure("keys", key_count(&view))
             .figure("expiring_keys", view.lease_count_of(PROTOCOL.0))
             .figure("scripts", view.len(SCRIPTS))
             .problem(CONNECTION_LIMIT.warning().with_count(is_full.into()).local())
-            .problem(WAITER_LIMIT.warning().with_count(self.waiters.is_full().into()).local())
+            .problem(WAITER_LIMIT.warning().with_count(self.waiters.is_full().into()).local());
+        self.unsupported.problems().fold(summary, Summary::problem)
     }
 
     fn metrics(&self, page: &mut MetricsPage) {
@@ -48,6 +49,11 @@ impl ProtocolView for Shared {
 
 /// The TTL of a key, by this member's clock.
 pub(crate) fn remaining_milliseconds(state: &State, entry: &Entry<'_>) -> Option<u64> {
+    entry.remaining_milliseconds(state, now_unix_milliseconds())
+}
+
+/// This member's wall clock.
+pub(crate) fn now_unix_milliseconds() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    entry.remaining_milliseconds(state, u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
 }

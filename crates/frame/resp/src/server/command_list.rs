@@ -36,8 +36,11 @@ pub fn is_connection_command(name: &str) -> bool {
     own(name).is_some()
 }
 
+/// See [`Service::keys`](crate::Service::keys).
+type Keys = fn(&str, &[Bytes]) -> Option<Value>;
+
 /// Answers `COMMAND`. `commands` are those of the service.
-pub(super) fn reply(mut commands: Vec<CommandInfo>, arguments: &[Bytes]) -> Value {
+pub(super) fn reply(mut commands: Vec<CommandInfo>, keys: Keys, arguments: &[Bytes]) -> Value {
     commands.extend(OWN);
     commands.sort_by_key(|command| command.name);
     commands.dedup_by_key(|command| command.name);
@@ -52,11 +55,26 @@ pub(super) fn reply(mut commands: Vec<CommandInfo>, arguments: &[Bytes]) -> Valu
                 |name: &Bytes| commands.iter().find(|command| name.eq_ignore_ascii_case(command.name.as_bytes()));
             Value::Array(names.iter().map(|name| find(name).map_or(Value::Null, describe)).collect())
         }
+        ("getkeys", 1..) => keys_in(&commands, keys, names),
         ("help", 0) => Value::Array(
-            ["COMMAND has these subcommands:", "COUNT", "LIST", "INFO [<name> ...]"].map(Value::simple).into(),
+            ["COMMAND has these subcommands:", "COUNT", "LIST", "INFO [<name> ...]", "GETKEYS <command>"]
+                .map(Value::simple)
+                .into(),
         ),
-        (name @ ("count" | "list" | "info" | "help"), _) => errors::wrong_arity(&format!("command|{name}")),
+        (name @ ("count" | "list" | "info" | "getkeys" | "help"), _) => errors::wrong_arity(&format!("command|{name}")),
         _ => errors::unknown_subcommand("command", subcommand),
+    }
+}
+
+fn keys_in(commands: &[CommandInfo], keys: Keys, words: &[Bytes]) -> Value {
+    let name = lower_case(&words[0]);
+    let Some(command) = commands.iter().find(|command| command.name == name) else {
+        return Value::error("ERR Invalid command specified");
+    };
+    match own(&name).is_none().then(|| keys(&name, words)).flatten() {
+        None => Value::error("ERR The command has no key arguments"),
+        Some(keys) if command.takes(words.len()) => keys,
+        Some(_) => Value::error("ERR Invalid number of arguments specified for command"),
     }
 }
 

@@ -1,6 +1,6 @@
-//! One connection: commands in, replies out, one after the other. Knows no command about data.
+//! One connection: commands in, replies out in the same order. Knows no command about data.
 //!
-//! Beyond two small buffers, all that a connection holds is charged to its share: the command under way, replies that the client does
+//! Beyond two small buffers, all that a connection holds is charged to its share: the commands under way, replies that the client does
 //! not read, subscriptions and their messages.
 
 use std::pin::pin;
@@ -14,6 +14,7 @@ use tracing::info;
 use super::handshake::Identity;
 use super::input::take_command;
 use super::output::Output;
+use super::pipeline::Pipeline;
 use super::subscribe::Subscriber;
 use super::subscriptions::Kind;
 use super::{Answer, Client, ClientInfo, Departure, End, Server, Service, command_list, count};
@@ -23,10 +24,13 @@ use crate::{ProtocolError, Request, Value, Version, errors};
 /// The size of the largest command of a client that has not authenticated.
 const ANONYMOUS_BYTES: usize = 8 << 10;
 
+/// The most words of such a command.
+const ANONYMOUS_WORDS: usize = 10;
+
 /// The state of one connection.
 pub(super) struct Link<'a, S: Service> {
     pub(super) server: &'a Server,
-    service: &'a S,
+    pub(super) service: &'a S,
     session: S::Session,
     pub(super) client: Client,
     pub(super) identity: Identity,
@@ -65,45 +69,143 @@ pub(super) async fn serve<S: Service>(server: &Server, service: &S, connection: 
     let _ = link.finish(end).await;
 }
 
-impl<S: Service> Link<'_, S> {
+impl<'a, S: Service> Link<'a, S> {
     async fn run(&mut self) -> Result<std::convert::Infallible, End> {
+        let mut pipeline = Pipeline::new(&self.client.member, self.service.pipelined_max());
+        let end = self.read_commands(&mut pipeline).await?;
+        self.output.framed.discard_input();
+        // A client may close its side and still read.
+        self.drain(&mut pipeline).await?;
+        self.output.flush().await?;
+        Err(end)
+    }
+
+    /// Serves commands until it may take no further one. After an error, no further reply may leave either.
+    async fn read_commands(&mut self, pipeline: &mut Pipeline<'a>) -> Result<End, End> {
         let options = &self.server.options;
         let mut scanner = Scanner::default();
         let mut stopped = pin!(wait_for_shutdown(options.shutdown.clone()));
         loop {
-            while let Some((request, charge)) = self.take(&mut scanner)? {
-                let reply = self.answer(request).await?;
-                // An unread reply may need the whole share.
-                drop(charge);
-                if let Some(reply) = reply {
-                    self.note_limit(&reply);
-                    self.put_messages().await?;
-                    self.put(reply).await?;
+            while let Some(taken) = self.take(&mut scanner).transpose() {
+                let (request, charge) = match taken {
+                    Ok(taken) => taken,
+                    Err(error) => return Ok(error.into()),
+                };
+                if !self.start(pipeline, request, charge).await? {
+                    return Ok(End::Finished);
                 }
                 if is_stopping(&options.shutdown) {
-                    return Err(End::Stopping);
-                }
-                if !self.client.member.may_serve_next_request() {
-                    return Err(End::Finished);
+                    return Ok(End::Stopping);
                 }
                 // A client that sends many commands at once lets other connections run.
                 tokio::task::consume_budget().await;
             }
-            self.output.flush().await?;
+
+            while let Some(answer) = pipeline.ready().await {
+                pipeline.during(self.deliver(answer)).await?;
+            }
+            // Nothing is read meanwhile, so that a command that the client repeats is not refused again.
+            if pipeline.has_refusal() {
+                self.drain(pipeline).await?;
+                pipeline.start_again();
+            }
+            pipeline.during(self.output.flush()).await?;
+
             tokio::select! {
                 biased;
-                read = self.output.framed.read() => read?,
-                () = &mut stopped => return Err(End::Stopping),
-                () = self.subscriber.inbox.arrival() => self.put_messages().await?,
+                answer = pipeline.next() => pipeline.during(self.deliver(answer)).await?,
+                read = self.output.framed.read() => {
+                    if let Err(closed) = read {
+                        return Ok(closed.into());
+                    }
+                }
+                () = &mut stopped => return Ok(End::Stopping),
+                () = self.subscriber.inbox.arrival() => pipeline.during(self.put_messages()).await?,
             }
         }
+    }
+
+    /// Adds a command to the pipeline, or else answers it after all earlier ones. False: its client has given up.
+    async fn start(
+        &mut self,
+        pipeline: &mut Pipeline<'a>,
+        mut request: Request,
+        mut charge: Charge,
+    ) -> Result<bool, End> {
+        count(&self.server.counters.commands);
+        self.output.framed.connection.meter.count_requests(1);
+        let name = request.name();
+        let is_of_service = self.is_of_service(&name);
+        let own_bytes = charge.bytes();
+        loop {
+            if !self.client.member.may_serve_next_request() {
+                return Ok(false);
+            }
+            if is_of_service && let Some(place) = pipeline.admit(&mut charge) {
+                let database = S::database(&self.session);
+                request = match self.service.begin(&self.client, &mut self.session, request, place) {
+                    Ok(stage) => {
+                        pipeline.push(stage, charge);
+                        self.note_database(database);
+                        return Ok(true);
+                    }
+                    Err(request) => request,
+                };
+                charge.resize(own_bytes);
+            }
+            if pipeline.is_empty() {
+                break;
+            }
+            self.deliver_next(pipeline).await?;
+        }
+
+        let reply = self.answer(name, request).await?;
+        // An unread reply may need the whole share.
+        drop(charge);
+        if let Some(reply) = reply {
+            pipeline.note(&reply);
+            self.deliver(reply).await?;
+        }
+        Ok(true)
+    }
+
+    /// Whether [`Link::answer`] would pass this command to the service.
+    fn is_of_service(&self, name: &str) -> bool {
+        if matches!(name, "post" | "host:" | "quit" | "reset") {
+            return false;
+        }
+        S::is_queueing(&self.session)
+            || (self.is_admitted() && !self.is_restricted() && command_list::own(name).is_none())
+    }
+
+    /// Whether the client may send only the commands of subscribers.
+    fn is_restricted(&self) -> bool {
+        self.client.version == Version::Resp2 && self.client.is_subscribed
+    }
+
+    async fn drain(&mut self, pipeline: &mut Pipeline<'a>) -> Result<(), End> {
+        while !pipeline.is_empty() {
+            self.deliver_next(pipeline).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for the oldest command. Earlier replies leave meanwhile.
+    async fn deliver_next(&mut self, pipeline: &mut Pipeline<'a>) -> Result<(), End> {
+        let answer = if let Some(answer) = pipeline.ready().await {
+            answer
+        } else {
+            pipeline.during(self.output.flush()).await?;
+            let began = pipeline.began();
+            self.output.framed.connection.watch_since(began, pin!(pipeline.next()), &self.client.member).await
+        };
+        pipeline.during(self.deliver(answer)).await
     }
 
     async fn finish(&mut self, end: End) -> Result<(), End> {
         self.output.framed.discard_input();
         match end {
-            End::Lost(_) | End::Limit(_) => Ok(()),
-            End::Stopping => self.output.flush().await,
+            End::Lost(_) | End::Limit(_) | End::Stopping => Ok(()),
             End::Finished => self.output.close().await,
             End::Invalid(error) => {
                 count(&self.server.counters.protocol_errors);
@@ -118,14 +220,17 @@ impl<S: Service> Link<'_, S> {
         let is_admitted = self.is_admitted();
         let limit = if is_admitted { options.max_request_bytes } else { ANONYMOUS_BYTES };
         let too_large = |limit: String| ProtocolError::new(format!("the command is too large: the limit is {limit}"));
-        take_command(&mut self.output.framed, scanner, limit, self.client.member.share()).map_err(|cause| match cause {
-            Unreadable::Invalid(error) => error,
-            Unreadable::TooLarge if is_admitted => {
-                let key = format!("{}.max_request_bytes", options.name);
-                self.client.member.note_limit(&key);
-                too_large(format!("{key} = {limit}"))
+        let words_max = if is_admitted { usize::MAX } else { ANONYMOUS_WORDS };
+        take_command(&mut self.output.framed, scanner, limit, words_max, self.client.member.share()).map_err(|cause| {
+            match cause {
+                Unreadable::Invalid(error) => error,
+                Unreadable::TooLarge if is_admitted => {
+                    let key = format!("{}.max_request_bytes", options.name);
+                    self.client.member.note_limit(&key);
+                    too_large(format!("{key} = {limit}"))
+                }
+                Unreadable::TooLarge => too_large(format!("{limit} bytes before AUTH")),
             }
-            Unreadable::TooLarge => too_large(format!("{limit} bytes before AUTH")),
         })
     }
 
@@ -136,17 +241,14 @@ impl<S: Service> Link<'_, S> {
     }
 
     /// The reply to a command. `None`: the command has sent its own replies.
-    async fn answer(&mut self, request: Request) -> Result<Option<Value>, End> {
-        count(&self.server.counters.commands);
-        self.output.framed.connection.meter.count_requests(1);
-        let name = request.name();
+    async fn answer(&mut self, name: String, request: Request) -> Result<Option<Answer>, End> {
         let arguments = request.arguments();
         if name == "post" || name == "host:" {
             // A web page can make a browser send a form, whose lines would run as commands.
             return Err(End::Limit("the client sent HTTP, but this port speaks Redis's protocol".to_owned()));
         }
         let own = command_list::own(&name);
-        let is_restricted = self.client.version == Version::Resp2 && self.client.is_subscribed;
+        let is_restricted = self.is_restricted();
         let outage =
             matches!(name.as_str(), "ping" | "subscribe" | "psubscribe").then(|| self.service.outage()).flatten();
         let reply = match (name.as_str(), own) {
@@ -168,11 +270,11 @@ impl<S: Service> Link<'_, S> {
                 }
                 Value::error("NOAUTH Authentication required.")
             }
-            _ if outage.is_some() => return Ok(outage),
-            ("subscribe", _) => return self.subscribe(Kind::Channel, arguments).await,
-            ("psubscribe", _) => return self.subscribe(Kind::Pattern, arguments).await,
-            ("unsubscribe", _) => return self.unsubscribe(Kind::Channel, arguments).await,
-            ("punsubscribe", _) => return self.unsubscribe(Kind::Pattern, arguments).await,
+            _ if outage.is_some() => return Ok(outage.map(Answer::Reply)),
+            ("subscribe", _) => return Ok(self.subscribe(Kind::Channel, arguments).await?.map(Answer::Reply)),
+            ("psubscribe", _) => return Ok(self.subscribe(Kind::Pattern, arguments).await?.map(Answer::Reply)),
+            ("unsubscribe", _) => return Ok(self.unsubscribe(Kind::Channel, arguments).await?.map(Answer::Reply)),
+            ("punsubscribe", _) => return Ok(self.unsubscribe(Kind::Pattern, arguments).await?.map(Answer::Reply)),
             ("ping", _) => match arguments {
                 [_, _, ..] => errors::wrong_arity("ping"),
                 _ if is_restricted => Value::bulks([&b"pong"[..], arguments.first().map_or(&[][..], |text| text)]),
@@ -184,16 +286,16 @@ impl<S: Service> Link<'_, S> {
             )),
             ("echo", _) => Value::Bulk(arguments[0].clone()),
             ("client", _) => self.client_command(&arguments[0], &arguments[1..]),
-            ("command", _) => command_list::reply(self.service.commands(), arguments),
+            ("command", _) => command_list::reply(self.service.commands(), S::keys, arguments),
             ("pubsub", _) if !S::ANSWERS_PUBSUB => self.server.pubsub_command(&arguments[0], &arguments[1..]),
             _ if S::blocks(&name) => return Box::pin(self.block(request)).await,
             _ => return self.execute(request).await,
         };
-        Ok(Some(reply))
+        Ok(Some(reply.into()))
     }
 
     /// Has the service answer. Earlier replies leave while it waits.
-    async fn execute(&mut self, request: Request) -> Result<Option<Value>, End> {
+    async fn execute(&mut self, request: Request) -> Result<Option<Answer>, End> {
         let database = S::database(&self.session);
         let answer = {
             let mut answered = pin!(self.service.execute(&self.client, &mut self.session, request));
@@ -202,14 +304,18 @@ impl<S: Service> Link<'_, S> {
                 None => self.output.flush_during(answered, &self.client.member).await?,
             }
         };
-        if S::database(&self.session) != database {
+        self.note_database(database);
+        Ok(Some(answer))
+    }
+
+    fn note_database(&self, before: u8) {
+        if S::database(&self.session) != before {
             self.update_list();
         }
-        self.deliver(answer).await
     }
 
     /// The same for a command that may wait without end. The service learns that the client has left, and still ends its work.
-    async fn block(&mut self, request: Request) -> Result<Option<Value>, End> {
+    async fn block(&mut self, request: Request) -> Result<Option<Answer>, End> {
         // A client that does not read its replies takes nothing.
         self.output.flush().await?;
         let answer = {
@@ -224,17 +330,20 @@ impl<S: Service> Link<'_, S> {
                 answer = &mut answered => answer,
             }
         };
-        self.deliver(answer).await
+        Ok(Some(answer))
     }
 
-    async fn deliver(&mut self, answer: Answer) -> Result<Option<Value>, End> {
+    async fn deliver(&mut self, answer: Answer) -> Result<(), End> {
         match answer {
-            Answer::Reply(reply) => Ok(Some(reply)),
+            Answer::Reply(reply) | Answer::Refused(reply) => {
+                self.note_limit(&reply);
+                self.put_messages().await?;
+                self.put(reply).await
+            }
             Answer::Reserved(reply, charge) => {
                 self.note_limit(&reply);
                 self.put_messages().await?;
-                self.output.put_reserved(reply, self.client.version, charge).await?;
-                Ok(None)
+                self.output.put_reserved(reply, self.client.version, charge).await
             }
             Answer::Close => Err(End::Finished),
         }
@@ -243,7 +352,8 @@ impl<S: Service> Link<'_, S> {
     async fn reset(&mut self) -> Result<Value, End> {
         self.leave_all();
         self.put_messages().await?;
-        (self.session, self.identity, self.client.version) = Default::default();
+        // The library stays the same.
+        (self.session, self.identity.is_authenticated, self.identity.name, self.client.version) = Default::default();
         self.update_list();
         Ok(Value::simple("RESET"))
     }

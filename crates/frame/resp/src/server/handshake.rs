@@ -1,5 +1,7 @@
 //! `AUTH`, `HELLO` and `CLIENT`: the commands about the connection itself. Knows no data.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use frontend::credentials::DEFAULT_USER;
 
@@ -16,7 +18,7 @@ const CLIENT_HELP: [&str; 7] = [
     "CLIENT has these subcommands:",
     "ID",
     "INFO",
-    "LIST",
+    "LIST [TYPE <type> | ID <id> ...]",
     "GETNAME",
     "SETNAME <name>",
     "SETINFO LIB-NAME|LIB-VER <value>",
@@ -122,8 +124,10 @@ impl<S: Service> Link<'_, S> {
                 _ => Value::Error(format!("ERR Unrecognized option '{}'", printable(field))),
             },
             ("info", []) => Value::Verbatim(line(&self.describe()).into()),
-            ("list", []) => Value::Verbatim(self.server.clients().iter().map(line).collect::<String>().into()),
-            ("list", _) => errors::syntax(),
+            ("list", filter) => match selected(self.server.clients(), filter) {
+                Ok(clients) => Value::Verbatim(clients.iter().map(line).collect::<String>().into()),
+                Err(refusal) => refusal,
+            },
             ("help", []) => Value::Array(CLIENT_HELP.map(Value::simple).into()),
             ("id" | "getname" | "setname" | "setinfo" | "info" | "help", _) => {
                 errors::wrong_arity(&format!("client|{name}"))
@@ -151,6 +155,26 @@ fn checked_name(what: &str, text: &[u8]) -> Result<String, Value> {
         return Err(Value::Error(format!("ERR {what} cannot contain spaces, newlines or special characters.")));
     }
     Ok(String::from_utf8_lossy(text).into_owned())
+}
+
+/// The clients that the arguments of `CLIENT LIST` ask for.
+fn selected(mut clients: Vec<ClientInfo>, filter: &[Bytes]) -> Result<Vec<ClientInfo>, Value> {
+    let [option, values @ ..] = filter else { return Ok(clients) };
+    match (lower_case(option).as_str(), values) {
+        ("id", [_, ..]) => {
+            let ids: Option<BTreeSet<i64>> = values.iter().map(|id| parse_integer(id)).collect();
+            let ids = ids.ok_or_else(|| Value::error("ERR Invalid client ID"))?;
+            clients.retain(|client| ids.contains(&client.id.0.cast_signed()));
+        }
+        ("type", [kind]) => match lower_case(kind).as_str() {
+            "normal" => clients.retain(|client| client.channels + client.patterns == 0),
+            "pubsub" => clients.retain(|client| client.channels + client.patterns > 0),
+            "master" | "replica" | "slave" => clients.clear(),
+            _ => return Err(Value::Error(format!("ERR Unknown client type '{}'", printable(kind)))),
+        },
+        _ => return Err(errors::syntax()),
+    }
+    Ok(clients)
 }
 
 fn line(client: &ClientInfo) -> String {

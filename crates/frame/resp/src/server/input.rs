@@ -5,8 +5,8 @@ use frontend::FramedConnection;
 use frontend::framed::READ_BYTES;
 use node::{Charge, Share};
 
-use crate::Request;
 use crate::request::{Scanner, Unreadable, words};
+use crate::{ProtocolError, Request};
 
 /// The copies of a command: two in a buffer that doubles, its words, and the request to the leader.
 const COPIES: usize = 4;
@@ -18,10 +18,14 @@ pub(super) fn take_command(
     framed: &mut FramedConnection,
     scanner: &mut Scanner,
     max_bytes: usize,
+    words_max: usize,
     share: &Share,
 ) -> Result<Option<(Request, Charge)>, Unreadable> {
     loop {
         let extent = scanner.scan(framed.input(), max_bytes)?;
+        if extent.words > words_max {
+            return Err(ProtocolError::new("unauthenticated multibulk length").into());
+        }
         let memory = |bytes: usize| COPIES * bytes + WORD_BYTES * extent.words;
         let Some((bytes, charge)) = extent.is_exact.then(|| framed.take(extent.bytes)).flatten() else {
             if extent.bytes > READ_BYTES {

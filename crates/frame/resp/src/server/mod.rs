@@ -6,6 +6,7 @@ mod handshake;
 mod info;
 mod input;
 mod output;
+mod pipeline;
 mod service;
 mod subscribe;
 mod subscriptions;
@@ -22,6 +23,7 @@ use tokio::sync::watch::Receiver;
 
 pub use self::command_list::is_connection_command;
 pub use self::info::{REDIS_VERSION, select_sections};
+pub use self::pipeline::{Place, Stage};
 pub use self::service::{Answer, Client, CommandInfo, Departure, Mode, Service};
 use self::subscriptions::Subscriptions;
 use crate::{Password, PortSettings, ProtocolError, Version};

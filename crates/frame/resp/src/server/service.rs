@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
 use frontend::ConnectionId;
 use node::{Charge, Handle};
 use tokio::sync::Notify;
 
+use super::{Place, Stage};
 use crate::{Request, Value, Version};
 
 /// The kind of server that `HELLO` and `INFO` show.
@@ -34,8 +36,20 @@ pub enum Answer {
     Reply(Value),
     /// The same, with the memory that was reserved for it. The connection keeps that until the reply is sent.
     Reserved(Value, Charge),
+    /// The error for a request that was not applied, and that has ended its stream.
+    Refused(Value),
     /// The outcome is unknown, and RESP has no error for that. Earlier replies leave, and then the connection closes.
     Close,
+}
+
+impl Answer {
+    /// The memory of a reply that has no charge of its own.
+    pub(super) fn held_bytes(&self) -> usize {
+        match self {
+            Answer::Reply(reply) | Answer::Refused(reply) => reply.held_bytes(),
+            Answer::Reserved(..) | Answer::Close => 0,
+        }
+    }
 }
 
 impl From<Value> for Answer {
@@ -121,10 +135,39 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Publishes the messages that this member knows already, so that a new subscription gets none of them.
+    fn publish_earlier(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Its commands, for `COMMAND`.
     fn commands(&self) -> Vec<CommandInfo>;
 
-    /// Answers a command of an authenticated client, an unknown one too. A connection has one command under way at a time.
+    /// The reply to `COMMAND GETKEYS` for one of its commands. `None`: the command takes no key.
+    fn keys(_name: &str, _words: &[Bytes]) -> Option<Value> {
+        None
+    }
+
+    /// The most commands of one connection that have [begun](Service::begin) and wait.
+    fn pipelined_max(&self) -> usize {
+        1
+    }
+
+    /// Begins a command of an authenticated client, without waiting for earlier replies.
+    ///
+    /// # Errors
+    /// The command cannot begin at this place. It is offered again after each reply, and goes to [`Service::execute`] after the last.
+    fn begin(
+        &self,
+        _client: &Client,
+        _session: &mut Self::Session,
+        request: Request,
+        _place: Place,
+    ) -> Result<Stage<'_>, Request> {
+        Err(request)
+    }
+
+    /// Answers a command that did not begin, an unknown one too. No other command of the connection is under way.
     fn execute(
         &self,
         client: &Client,
@@ -142,7 +185,7 @@ pub trait Service: Send + Sync + 'static {
         0
     }
 
-    /// Whether a transaction is open. All commands but `QUIT` and `RESET` then go to [`Service::execute`].
+    /// Whether a transaction is open. All commands but `QUIT` and `RESET` then go to the service.
     fn is_queueing(_session: &Self::Session) -> bool {
         false
     }

@@ -91,6 +91,7 @@ impl Drop for Subscriber<'_> {
 impl<S: Service> Link<'_, S> {
     /// Confirms each name before its first message. It stops at a limit, with one error.
     pub(super) async fn subscribe(&mut self, kind: Kind, names: &[Bytes]) -> Result<Option<Value>, End> {
+        self.service.publish_earlier().await;
         self.put_messages().await?;
         let verb = if kind == Kind::Channel { "subscribe" } else { "psubscribe" };
         for name in names {

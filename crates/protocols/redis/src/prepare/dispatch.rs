@@ -1,13 +1,14 @@
 //! The table of commands: names, arities, and the function of each. Knows no command's arguments.
 
 use bytes::Bytes;
-use resp::{Value, errors};
+use resp::{CommandInfo, Value, errors};
 
 use self::Handler::{Leader, Read, Script, Select, Write};
 use super::keyspace::{Reader, Writer};
 use super::{
     Outcome, Refusal, arguments, expiry, hashes, intersection, keys, lists, scripts, server, sorted_sets, strings,
 };
+use crate::unsupported;
 
 /// The function of a command. It gets the arguments without the name, in a number that the arity allows.
 #[derive(Clone, Copy)]
@@ -33,6 +34,7 @@ static COMMANDS: &[Definition] = &[
     ("psetex", 4, Write(strings::psetex)),
     ("getset", 3, Write(strings::getset)),
     ("getdel", 2, Write(strings::getdel)),
+    ("getex", -2, Write(strings::getex)),
     ("getrange", 4, Read(strings::getrange)),
     ("strlen", 2, Read(strings::strlen)),
     ("mget", -2, Read(strings::mget)),
@@ -40,6 +42,7 @@ static COMMANDS: &[Definition] = &[
     ("msetnx", -3, Write(strings::msetnx)),
     ("incr", 2, Write(strings::incr)),
     ("incrby", 3, Write(strings::incrby)),
+    ("incrbyfloat", 3, Write(strings::incrbyfloat)),
     ("decr", 2, Write(strings::decr)),
     ("decrby", 3, Write(strings::decrby)),
     ("delex", -2, Write(strings::delex)),
@@ -48,6 +51,7 @@ static COMMANDS: &[Definition] = &[
     ("unlink", -2, Write(keys::del)),
     ("rename", 3, Write(keys::rename)),
     ("flushdb", -1, Write(keys::flushdb)),
+    ("flushall", -1, Write(keys::flushall)),
     ("exists", -2, Read(keys::exists)),
     ("type", 2, Read(keys::type_of)),
     ("dbsize", 1, Read(keys::dbsize)),
@@ -93,8 +97,10 @@ static COMMANDS: &[Definition] = &[
     ("zincrby", 4, Write(sorted_sets::zincrby)),
     ("zrem", -3, Write(sorted_sets::zrem)),
     ("zremrangebyscore", 4, Write(sorted_sets::zremrangebyscore)),
+    ("zremrangebyrank", 4, Write(sorted_sets::zremrangebyrank)),
     ("zinterstore", -4, Write(intersection::zinterstore)),
     ("zscore", 3, Read(sorted_sets::zscore)),
+    ("zrank", -3, Read(sorted_sets::zrank)),
     ("zcard", 2, Read(sorted_sets::zcard)),
     ("zcount", 4, Read(sorted_sets::zcount)),
     ("zrange", -4, Read(sorted_sets::zrange)),
@@ -106,6 +112,23 @@ static COMMANDS: &[Definition] = &[
     ("select", 2, Select(server::select)),
     ("unwatch", 1, Script(server::unwatch)),
 ];
+
+/// The commands of the port that never reach the leader by themselves.
+pub(crate) const OWN: [CommandInfo; 7] = [
+    CommandInfo { name: "discard", arity: 1 },
+    CommandInfo { name: "exec", arity: 1 },
+    CommandInfo { name: "info", arity: -1 },
+    CommandInfo { name: "multi", arity: 1 },
+    CommandInfo { name: "role", arity: 1 },
+    CommandInfo { name: "unwatch", arity: 1 },
+    CommandInfo { name: "watch", arity: -2 },
+];
+
+/// Whether the port has a command with this name in lower case, but neither for transactions nor for scripts.
+pub(crate) fn is_of_connection(name: &str) -> bool {
+    let is_elsewhere = resp::is_connection_command(name) || OWN.iter().any(|own| own.name == name);
+    is_elsewhere && COMMANDS.iter().all(|(known, ..)| *known != name)
+}
 
 /// The member that answers a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,8 +194,13 @@ pub(super) fn run_in_script(writer: &mut Writer<'_, '_>, words: &[Bytes], is_rea
     writer.reader().spend(1)?;
     let line = match find(words) {
         None => {
-            let name = words.first().map(|name| resp::printable(name)).unwrap_or_default();
-            return Err(Refusal::error(format!("ERR Unknown Redis command called from script: '{name}'")));
+            let word = words.first().map_or(&[][..], |word| word);
+            writer.unsupported = writer.unsupported.or_else(|| unsupported::command(word));
+            let name = resp::printable(word);
+            if !is_of_connection(&name.to_ascii_lowercase()) {
+                return Err(Refusal::error(format!("ERR Unknown Redis command called from script: '{name}'")));
+            }
+            "ERR This Redis command is not allowed from script"
         }
         Some(&(_, arity, _)) if !fits(arity, words) => "ERR Wrong number of args calling Redis command from script",
         Some((_, _, Script(_))) => "ERR This Redis command is not allowed from script",

@@ -1,13 +1,13 @@
-//! TTLs of keys: the commands that set and read them, and the end of a key's lease. Knows no clock but the time of the request.
+//! TTLs of keys: the commands that set and read them, and the end of a key's lease. Reads no clock of its own.
 
 use bytes::Bytes;
 use frontend::Decision;
 use node::Context;
 use resp::Value;
-use state::{LeaseId, Transaction};
+use state::{LeaseId, Row, State, Transaction};
 
 use super::arguments::{integer, option};
-use super::keyspace::{self, Ttl, Writer};
+use super::keyspace::{self, Deadline, Ttl, Writer};
 use super::{Outcome, Refusal};
 use crate::tables::{self, DECISIONS, Database, Entry};
 
@@ -21,8 +21,19 @@ pub(super) enum Time {
 }
 
 impl Time {
-    /// The Unix time in milliseconds. A time before 1970 gives 0.
-    fn deadline(self, number: i64, now: u64, command: &str) -> Outcome<u64> {
+    /// The unit of the option `ex`, `px`, `exat` or `pxat`.
+    pub(super) fn of_option(name: &str) -> Option<Time> {
+        match name {
+            "ex" => Some(Time::Seconds),
+            "px" => Some(Time::Milliseconds),
+            "exat" => Some(Time::UnixSeconds),
+            "pxat" => Some(Time::UnixMilliseconds),
+            _ => None,
+        }
+    }
+
+    /// A time before 1970 gives 0.
+    fn deadline(self, number: i64, now: u64, command: &str) -> Outcome<Deadline> {
         let (factor, base) = match self {
             Time::Seconds => (1000, now),
             Time::Milliseconds => (1, now),
@@ -30,7 +41,8 @@ impl Time {
             Time::UnixMilliseconds => (1, 0),
         };
         let deadline = number.checked_mul(factor).and_then(|milliseconds| milliseconds.checked_add_unsigned(base));
-        Ok(u64::try_from(deadline.ok_or_else(|| invalid_time(command))?).unwrap_or(0))
+        let unix_milliseconds = u64::try_from(deadline.ok_or_else(|| invalid_time(command))?).unwrap_or(0);
+        Ok(Deadline { unix_milliseconds, is_absolute: matches!(self, Time::UnixSeconds | Time::UnixMilliseconds) })
     }
 
     /// The TTL of `SET` and its relatives, which refuse 0 and less.
@@ -61,15 +73,24 @@ fn conditions(words: &[Bytes]) -> Outcome<[bool; 4]> {
     }
 }
 
+/// The deadline for `GT` and `LT`. Outages move it, unless it is absolute.
+fn present_deadline(writer: &Writer<'_, '_>, row: &Row) -> Option<u64> {
+    let stated = Entry::deadline_of(row)?;
+    let by_lease = writer.now().saturating_add(writer.remaining_milliseconds(row)?);
+    // The two clocks begin their milliseconds at different moments.
+    Some(if Entry::is_absolute(row) || stated.abs_diff(by_lease) <= 1 { stated } else { by_lease })
+}
+
 fn set_ttl(writer: &mut Writer<'_, '_>, arguments: &[Bytes], time: Time, command: &str) -> Outcome {
     let [needs_none, needs_one, must_grow, must_shrink] = conditions(&arguments[2..])?;
     let key = &arguments[0];
     let deadline = time.deadline(integer(&arguments[1])?, writer.now(), command)?;
     let row = writer.reader().row(key)?;
     let Some(data) = writer.reader().data(row.as_ref())? else { return Ok(Value::Integer(0)) };
-    let is_refused = match row.as_ref().and_then(|row| Entry::header_of(row).deadline_unix_milliseconds) {
+    let wanted = deadline.unix_milliseconds;
+    let is_refused = match row.as_ref().and_then(|row| present_deadline(writer, row)) {
         None => needs_one || must_grow,
-        Some(present) => needs_none || (must_grow && deadline <= present) || (must_shrink && deadline >= present),
+        Some(present) => needs_none || (must_grow && wanted <= present) || (must_shrink && wanted >= present),
     };
     if !is_refused {
         writer.put(key, row.as_ref(), &data, Ttl::Until(deadline))?;
@@ -102,9 +123,8 @@ pub(super) fn persist(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outco
 
 /// The remaining time, rounded to `unit_milliseconds`. -2 for a missing key, and -1 for a key without a TTL.
 fn remaining(writer: &Writer<'_, '_>, key: &[u8], unit_milliseconds: u64) -> Outcome {
-    let reader = writer.reader();
-    let Some(row) = reader.row(key)? else { return Ok(Value::Integer(-2)) };
-    let left = Entry::header_of(&row).remaining_milliseconds(reader.state, writer.now());
+    let Some(row) = writer.reader().row(key)? else { return Ok(Value::Integer(-2)) };
+    let left = writer.remaining_milliseconds(&row);
     let units = left.map(|left| (left + unit_milliseconds / 2) / unit_milliseconds);
     Ok(Value::Integer(units.map_or(-1, |units| i64::try_from(units).unwrap_or(i64::MAX))))
 }
@@ -115,6 +135,13 @@ pub(super) fn ttl(writer: &Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
 
 pub(super) fn pttl(writer: &Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     remaining(writer, &arguments[0], 1)
+}
+
+/// The deadline of a lease's key, if it is absolute.
+pub(super) fn fixed_end(state: &State, lease: LeaseId) -> Option<u64> {
+    let mut rows = state.lease_rows(lease);
+    let (table, row_key) = rows.next()?;
+    state.get(table, row_key).filter(|row| Entry::is_absolute(row)).and_then(Entry::deadline_of)
 }
 
 /// Deletes the key of a lease that ran out. The record has no value: a lock's value is the token that releases it.

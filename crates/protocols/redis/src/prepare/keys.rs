@@ -10,7 +10,7 @@ use super::arguments::{integer, is, option};
 use super::keyspace::{Reader, Writer};
 use super::limits::Replies;
 use super::{Outcome, Refusal};
-use crate::tables::{BYTES_PER_WORK, Entry, FIRST_ELEMENT, split_scan_key};
+use crate::tables::{BYTES_PER_WORK, Database, Entry, FIRST_ELEMENT, split_scan_key};
 
 /// The keys that `SCAN` looks at without `COUNT`, as in Redis.
 const DEFAULT_COUNT: usize = 10;
@@ -47,6 +47,17 @@ pub(super) fn flushdb(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome
         writer.reader().spend(0).map_err(|refusal| advised(refusal, "SCAN and DEL delete any number of keys"))?;
         writer.delete(&row_key[prefix.len()..], Some(&row));
     }
+}
+
+/// Like [`flushdb`], it leaves the scripts.
+pub(super) fn flushall(writer: &mut Writer<'_, '_>, options: &[Bytes]) -> Outcome {
+    let selected = writer.database;
+    let flushed = Database::all().try_for_each(|database| {
+        writer.database = database;
+        flushdb(writer, options).map(drop)
+    });
+    writer.database = selected;
+    flushed.map(|()| Value::ok())
 }
 
 fn advised(refusal: Refusal, advice: &str) -> Refusal {

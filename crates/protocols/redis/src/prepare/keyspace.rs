@@ -2,12 +2,15 @@
 //!
 //! **Invariant.** Each key has one row in its order of `SCAN`. A key has a deadline exactly if it has a lease, and no other key has that lease.
 
-use state::{LeaseId, Row, Savepoint, State, Transaction, Work};
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use state::{LeaseClock, LeaseId, Row, Savepoint, State, Transaction, Work};
 
 use super::limits::PACKED_ELEMENTS;
 use super::load_rules::FENCING_TOKENS;
 use super::{Limits, Outcome, Refusal};
-use crate::tables::{BYTES_PER_WORK, Data, Database, Entry, PROTOCOL, Spread};
+use crate::tables::{ABSOLUTE_DEADLINES_VERSION, BYTES_PER_WORK, Data, Database, Entry, PROTOCOL, Spread};
 
 /// Elements that can be compared in the time of reading a row.
 const COMPARED_PER_WORK: usize = 64;
@@ -43,19 +46,29 @@ impl<T> Elements<T> {
     }
 }
 
+/// The way in which a request notices an overdue key.
+#[derive(Clone, Copy)]
+pub(super) enum Clock<'a> {
+    /// The leader ends the key, and runs the request again. It has no deadlines for a request in the background.
+    Leader(Option<&'a dyn LeaseClock>),
+    /// The clock of another member ends no key. It only gives a reason to ask the leader.
+    Member { now_unix_milliseconds: u64, needs_leader: &'a Cell<bool> },
+}
+
 /// A state, and the work that a request has left.
 #[derive(Clone, Copy)]
 pub(super) struct Reader<'a> {
     pub(super) state: &'a State,
     pub(super) limits: &'a Limits,
     pub(super) database: Database,
+    clock: Clock<'a>,
     began: Work,
     exempt_work: u64,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(state: &'a State, limits: &'a Limits, database: Database) -> Reader<'a> {
-        Reader { state, limits, database, began: Work::so_far(), exempt_work: 0 }
+    pub(super) fn new(state: &'a State, limits: &'a Limits, database: Database, clock: Clock<'a>) -> Reader<'a> {
+        Reader { state, limits, database, clock, began: Work::so_far(), exempt_work: 0 }
     }
 
     pub(super) fn work_left(&self) -> usize {
@@ -86,7 +99,21 @@ impl<'a> Reader<'a> {
     /// A key's row. It shares the state's memory and does not borrow the state, so a command can write while it holds the row.
     pub(super) fn row(&self, key: &[u8]) -> Outcome<Option<Row>> {
         self.spend(0)?;
-        Ok(self.database.get(self.state, key).cloned())
+        Ok(self.database.get(self.state, key).inspect(|row| self.check_deadline(row)).cloned())
+    }
+
+    /// Reports a key that the request depends on, in case it is overdue.
+    pub(super) fn check_deadline(&self, row: &Row) {
+        let Some(deadline) = Entry::deadline_of(row) else { return };
+        match self.clock {
+            Clock::Leader(Some(clock)) => {
+                clock.remaining_milliseconds(self.state, row.lease());
+            }
+            Clock::Member { now_unix_milliseconds, needs_leader } if deadline <= now_unix_milliseconds => {
+                needs_leader.set(true);
+            }
+            Clock::Leader(None) | Clock::Member { .. } => {}
+        }
     }
 
     pub(super) fn data<'r>(&self, row: Option<&'r Row>) -> Outcome<Option<Data<'r>>> {
@@ -103,8 +130,21 @@ pub(super) enum Ttl {
     /// The lease goes on, if the key has one.
     Keep,
     None,
-    /// A lease from now until this Unix time in milliseconds. A time that has come deletes the key.
-    Until(u64),
+    /// A lease from now until this time. A time that has come deletes the key.
+    Until(Deadline),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Deadline {
+    pub(super) unix_milliseconds: u64,
+    /// The client named this time, and no duration.
+    pub(super) is_absolute: bool,
+}
+
+impl Deadline {
+    fn of(row: &Row) -> Option<Deadline> {
+        Some(Deadline { unix_milliseconds: Entry::deadline_of(row)?, is_absolute: Entry::is_absolute(row) })
+    }
 }
 
 /// The leader's transaction, and the work that a request has left.
@@ -115,7 +155,11 @@ pub(super) struct Writer<'a, 'state> {
     began: Work,
     /// The part of the work so far that `redis.max_work` does not limit. The leader counts it like any other.
     pub(super) exempt_work: u64,
+    /// The first command or part of Lua that a script has missed.
+    pub(super) unsupported: Option<&'static str>,
     random: u64,
+    /// The leases that this request has granted. The leader's deadlines lack these grants.
+    granted: BTreeSet<LeaseId>,
     /// The state before the first write, if the request may need a rollback.
     savepoint: Option<Savepoint>,
 }
@@ -128,7 +172,9 @@ impl<'a, 'state> Writer<'a, 'state> {
             database: Database::FIRST,
             began: Work::so_far(),
             exempt_work: 0,
+            unsupported: None,
             random,
+            granted: BTreeSet::new(),
             savepoint: None,
         }
     }
@@ -157,6 +203,7 @@ impl<'a, 'state> Writer<'a, 'state> {
             state: self.transaction.state(),
             limits: self.limits,
             database: self.database,
+            clock: Clock::Leader(self.transaction.lease_clock()),
             began: self.began,
             exempt_work: self.exempt_work,
         }
@@ -167,10 +214,23 @@ impl<'a, 'state> Writer<'a, 'state> {
         self.transaction.time_milliseconds()
     }
 
+    /// The answer of `PTTL`, with the time that outages and the grace have added. `None` without a TTL.
+    pub(super) fn remaining_milliseconds(&self, row: &Row) -> Option<u64> {
+        let state = self.transaction.state();
+        if let Some(clock) = self.transaction.lease_clock()
+            && row.lease() != LeaseId::NONE
+            && !self.granted.contains(&row.lease())
+            && let Some(remaining) = clock.remaining_milliseconds(state, row.lease())
+        {
+            return Some(remaining);
+        }
+        Entry::header_of(row).remaining_milliseconds(state, self.now())
+    }
+
     /// Replaces the row `before`. An empty hash, list or sorted set deletes the key.
     /// A string passes all limits before the first write, so `SET` needs no savepoint.
     pub(super) fn put(&mut self, key: &[u8], before: Option<&Row>, data: &Data<'_>, ttl: Ttl) -> Outcome<()> {
-        if data.elements() == 0 || matches!(ttl, Ttl::Until(deadline) if deadline <= self.now()) {
+        if data.elements() == 0 || matches!(ttl, Ttl::Until(deadline) if deadline.unix_milliseconds <= self.now()) {
             self.delete(key, before);
             return Ok(());
         }
@@ -186,16 +246,22 @@ impl<'a, 'state> Writer<'a, 'state> {
         }
         let old_lease = before.map_or(LeaseId::NONE, Row::lease);
         let (lease, deadline) = match ttl {
-            Ttl::Keep => (old_lease, before.and_then(|row| Entry::header_of(row).deadline_unix_milliseconds)),
+            Ttl::Keep => (old_lease, before.and_then(Deadline::of)),
             Ttl::None => (LeaseId::NONE, None),
             Ttl::Until(deadline) => {
                 let lease = if old_lease == LeaseId::NONE { self.unused_lease() } else { old_lease };
-                let ttl_milliseconds = deadline - self.now();
+                let ttl_milliseconds = deadline.unix_milliseconds - self.now();
                 self.transaction.grant(lease, ttl_milliseconds, PROTOCOL.0);
+                self.granted.insert(lease);
                 (lease, Some(deadline))
             }
         };
-        let value = spread.as_ref().unwrap_or(data).encode(deadline);
+        let mut value = spread.as_ref().unwrap_or(data).encode(deadline.map(|deadline| deadline.unix_milliseconds));
+        if deadline.is_some_and(|deadline| deadline.is_absolute)
+            && self.transaction.peer_protocol() >= ABSOLUTE_DEADLINES_VERSION
+        {
+            Entry::mark_absolute(&mut value);
+        }
         // A script that changes the score of each member leaves one change in the history.
         let is_repeated = is_spread
             && before.is_some_and(|row| row.value() == value && row.modified() == self.transaction.revision());

@@ -98,7 +98,7 @@ impl Limits {
     }
 
     pub(super) fn check_reply(&self, reply: &Value) -> Outcome<()> {
-        check_bytes("reply", reply_bytes(reply), "max_reply_bytes", self.max_reply_bytes)
+        check_bytes("reply", reply.held_bytes(), "max_reply_bytes", self.max_reply_bytes)
     }
 
     pub(super) fn too_much_work(&self) -> Refusal {
@@ -136,28 +136,12 @@ impl Replies {
     }
 
     pub(super) fn push(&mut self, value: Value) -> Outcome<()> {
-        self.bytes += ELEMENT_BYTES + reply_bytes(&value);
+        self.bytes += ELEMENT_BYTES + value.held_bytes();
         self.values.push(value);
         check_bytes("reply", self.bytes, "max_reply_bytes", self.limit)
     }
 
     pub(super) fn finish(self) -> Value {
         Value::Array(self.values)
-    }
-}
-
-/// The memory of a reply. The engine bounds the depth of a script's reply.
-fn reply_bytes(reply: &Value) -> usize {
-    match reply {
-        Value::Simple(text) | Value::Error(text) => text.len(),
-        Value::OverLimit(refusal) => refusal.error.len(),
-        Value::Bulk(bytes) | Value::Verbatim(bytes) => bytes.len(),
-        Value::Array(values) | Value::Set(values) | Value::Push(values) => {
-            values.iter().map(|value| ELEMENT_BYTES + reply_bytes(value)).sum()
-        }
-        Value::Map(pairs) => {
-            pairs.iter().map(|(name, value)| 2 * ELEMENT_BYTES + reply_bytes(name) + reply_bytes(value)).sum()
-        }
-        Value::Integer(_) | Value::Null | Value::NullArray | Value::Double(_) | Value::Boolean(_) => 0,
     }
 }

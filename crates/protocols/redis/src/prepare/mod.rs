@@ -3,9 +3,10 @@
 //! **Invariants.**
 //! - A command, an `EXEC` or a script is one decision. Over a limit, it leaves nothing. After any other error, its earlier writes
 //!   stay, as in Redis.
-//! - Only its lease or a command ends a key. The wall clock only serves the commands that name or report a time.
+//! - Only its lease or a command ends a key. A request that meets an overdue key has the leader end that lease first.
 
 mod arguments;
+mod decimals;
 mod dispatch;
 mod expiry;
 mod hashes;
@@ -23,19 +24,21 @@ mod strings;
 mod tests;
 mod transactions;
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use node::{Context, LeaseRenewal, Protocol, ProtocolId};
 use prost::Message as _;
 use resp::Value;
 use state::{LeaseId, State, TableId, TableSpec, Transaction};
 
-pub(crate) use self::dispatch::{Access, Known, classify, commands};
-use self::keyspace::{Reader, Writer};
+pub(crate) use self::dispatch::{Access, Known, OWN, classify, commands, is_of_connection};
+use self::keyspace::{Clock, Reader, Writer};
 pub(crate) use self::limits::{LIMIT_KEYS, Limits};
 pub(crate) use self::lists::pop_timeout;
 pub(crate) use self::server::selected;
 pub(crate) use self::sorted_sets::for_version;
-use crate::command::{Command, Kind};
+use crate::command::{self, Command, Kind, UNSUPPORTED_NAMES_VERSION};
 use crate::tables::{Database, PROTOCOL, SCRIPT_ORDER, SCRIPTS, SPECS};
 
 /// The commands that start without a savepoint. A savepoint clones the state, and makes each write copy its path in the tree.
@@ -109,6 +112,10 @@ impl Protocol for Redis {
         LeaseRenewal::Logged
     }
 
+    fn fixed_end(&self, state: &State, lease: LeaseId) -> Option<u64> {
+        expiry::fixed_end(state, lease)
+    }
+
     /// The reply is for [`crate::command::reply`].
     fn prepare(&self, context: &Context, transaction: &mut Transaction<'_>, request: &[u8]) -> Bytes {
         let revision = transaction.state().revision();
@@ -118,7 +125,14 @@ impl Protocol for Redis {
             writer.roll_back();
             assert_eq!(writer.transaction.state().revision(), revision, "a request over a limit changes no key");
         }
-        outcome.unwrap_or_else(Refusal::into_reply).to_reply()
+
+        let reply = outcome.unwrap_or_else(Refusal::into_reply).to_reply();
+        match writer.unsupported {
+            Some(name) if writer.transaction.peer_protocol() >= UNSUPPORTED_NAMES_VERSION => {
+                command::with_unsupported(name, &reply)
+            }
+            _ => reply,
+        }
     }
 
     fn expire(&self, context: &Context, transaction: &mut Transaction<'_>, lease: LeaseId) {
@@ -146,7 +160,16 @@ fn decide(writer: &mut Writer<'_, '_>, request: &[u8], may_select: bool) -> Outc
     }
 }
 
-/// Answers a command of [`Access::Read`] from a state.
-pub(crate) fn read(state: &State, limits: &Limits, database: Database, words: &[Bytes]) -> Value {
-    dispatch::read(&Reader::new(state, limits, database), words).unwrap_or_else(Refusal::into_reply)
+/// Answers a command of [`Access::Read`] from a state. `None`: a key may be overdue, which only the leader knows.
+pub(crate) fn read(
+    state: &State,
+    limits: &Limits,
+    database: Database,
+    words: &[Bytes],
+    now_unix_milliseconds: u64,
+) -> Option<Value> {
+    let needs_leader = Cell::new(false);
+    let clock = Clock::Member { now_unix_milliseconds, needs_leader: &needs_leader };
+    let reply = dispatch::read(&Reader::new(state, limits, database, clock), words);
+    (!needs_leader.get()).then(|| reply.unwrap_or_else(Refusal::into_reply))
 }

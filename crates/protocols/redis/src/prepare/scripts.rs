@@ -71,6 +71,10 @@ impl Host for Calls<'_, '_, '_> {
             Err(Refusal::Limit(error)) => Err(error),
         }
     }
+
+    fn note_unsupported(&mut self, name: &'static str) {
+        self.writer.unsupported = Some(name);
+    }
 }
 
 /// `KEYS` and `ARGV`, from the arguments behind the script.

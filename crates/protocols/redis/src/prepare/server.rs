@@ -23,9 +23,8 @@ pub(super) fn publish(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outco
 }
 
 pub(super) fn time(writer: &Writer<'_, '_>, _: &[Bytes]) -> Outcome {
-    let seconds = writer.now() / 1000;
-    let microseconds = writer.now() % 1000 * 1000;
-    Ok(Value::bulks([seconds.to_string(), microseconds.to_string()]))
+    let now = writer.transaction.time_microseconds();
+    Ok(Value::bulks([now / 1_000_000, now % 1_000_000].map(|part| part.to_string())))
 }
 
 pub(super) fn ping(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {

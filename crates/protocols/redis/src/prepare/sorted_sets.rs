@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use resp::{Value, Version};
+use resp::{Value, Version, errors};
 use state::Row;
 
-use super::arguments::{double, integer, option, places};
+use super::arguments::{double, integer, is, option, places};
 use super::keyspace::{Elements, Reader, Ttl, Writer};
 use super::limits::PACKED_ELEMENTS;
 use super::{Outcome, Refusal};
@@ -108,6 +108,27 @@ pub(super) fn zscore(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     let row = reader.row(&arguments[0])?;
     let elements = sorted_set(reader, row.as_ref())?;
     Ok(score_of(reader, &elements, &arguments[1])?.map_or(Value::Null, Value::Double))
+}
+
+pub(super) fn zrank(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
+    let has_score = match &arguments[2..] {
+        [] => false,
+        [word] if is(word, "withscore") => true,
+        [_] => return Err(Refusal::syntax()),
+        _ => return Err(errors::wrong_arity("zrank").into()),
+    };
+    let member = &arguments[1][..];
+    let row = reader.row(&arguments[0])?;
+    let elements = sorted_set(reader, row.as_ref())?;
+    let Some(score) = score_of(reader, &elements, member)? else {
+        return Ok(if has_score { Value::NullArray } else { Value::Null });
+    };
+
+    let rank = Value::count(match &elements {
+        SortedSet::Packed(elements) => elements.partition_point(|element| *element < (score, member)),
+        SortedSet::Spread(spread) => spread.place(reader.state, score, member),
+    });
+    Ok(if has_score { Value::Array(vec![rank, Value::Double(score)]) } else { rank })
 }
 
 pub(super) fn zcard(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
@@ -246,13 +267,26 @@ pub(super) fn zremrangebyscore(writer: &mut Writer<'_, '_>, arguments: &[Bytes])
     let scores = scores(&arguments[1], &arguments[2])?;
     shrink(writer, &arguments[0], |writer, elements| {
         let places = between(&writer.reader(), elements, scores);
-        if let SortedSet::Packed(elements) = elements {
-            elements.drain(places);
-            return Ok(());
-        }
-        let unwanted = at(&writer.reader(), elements, places);
-        unwanted.iter().try_for_each(|(_, member)| remove(writer, elements, member))
+        remove_places(writer, elements, places)
     })
+}
+
+pub(super) fn zremrangebyrank(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let start = integer(&arguments[1])?;
+    let stop = integer(&arguments[2])?;
+    shrink(writer, &arguments[0], |writer, elements| {
+        let places = places(start, stop, elements.len());
+        remove_places(writer, elements, places)
+    })
+}
+
+fn remove_places(writer: &mut Writer<'_, '_>, elements: &mut SortedSet<'_>, places: Range<usize>) -> Outcome<()> {
+    if let SortedSet::Packed(elements) = elements {
+        elements.drain(places);
+        return Ok(());
+    }
+    let unwanted = at(&writer.reader(), elements, places);
+    unwanted.iter().try_for_each(|(_, member)| remove(writer, elements, member))
 }
 
 /// The options of `ZRANGE` and its older forms.

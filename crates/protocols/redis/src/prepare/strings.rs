@@ -8,7 +8,7 @@ use super::arguments::{add, integer, option, places};
 use super::expiry::Time;
 use super::keyspace::{Reader, Ttl, Writer};
 use super::limits::Replies;
-use super::{Outcome, Refusal, keys};
+use super::{Outcome, Refusal, decimals, expiry, keys};
 use crate::tables::Data;
 
 fn string<'r>(reader: &Reader<'_>, row: Option<&'r Row>) -> Outcome<Option<&'r [u8]>> {
@@ -54,7 +54,7 @@ pub(super) fn mget(reader: &Reader<'_>, arguments: &[Bytes]) -> Outcome {
     Ok(replies.finish())
 }
 
-/// The options of `SET`. Each has its name in lower case, and its argument or an empty one.
+/// The options of `SET` and `GETEX`. Each has its name in lower case, and its argument or an empty one.
 #[derive(Default)]
 struct SetOptions<'a> {
     condition: Option<(&'static str, &'a [u8])>,
@@ -63,12 +63,11 @@ struct SetOptions<'a> {
 }
 
 impl<'a> SetOptions<'a> {
-    fn parse(words: &'a [Bytes]) -> Outcome<SetOptions<'a>> {
-        const NAMES: [&str; 10] = ["nx", "xx", "ifeq", "ifne", "ex", "px", "exat", "pxat", "keepttl", "get"];
+    fn parse(words: &'a [Bytes], names: &[&'static str]) -> Outcome<SetOptions<'a>> {
         let mut options = SetOptions::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
-            let name = option(word, &NAMES).ok_or_else(Refusal::syntax)?;
+            let name = option(word, names).ok_or_else(Refusal::syntax)?;
             let place = match name {
                 "get" => {
                     options.is_get = true;
@@ -77,8 +76,11 @@ impl<'a> SetOptions<'a> {
                 "nx" | "xx" | "ifeq" | "ifne" => &mut options.condition,
                 _ => &mut options.ttl,
             };
-            let argument: &[u8] =
-                if matches!(name, "nx" | "xx" | "keepttl") { &[] } else { words.next().ok_or_else(Refusal::syntax)? };
+            let argument: &[u8] = if matches!(name, "nx" | "xx" | "keepttl" | "persist") {
+                &[]
+            } else {
+                words.next().ok_or_else(Refusal::syntax)?
+            };
             // An option may be repeated, but it excludes the others of its kind.
             if place.replace((name, argument)).is_some_and(|(earlier, _)| earlier != name) {
                 return Err(Refusal::syntax());
@@ -88,21 +90,15 @@ impl<'a> SetOptions<'a> {
     }
 
     fn ttl(&self, now: u64) -> Outcome<Ttl> {
-        let (time, word) = match self.ttl {
-            None => return Ok(Ttl::None),
-            Some(("ex", word)) => (Time::Seconds, word),
-            Some(("px", word)) => (Time::Milliseconds, word),
-            Some(("exat", word)) => (Time::UnixSeconds, word),
-            Some(("pxat", word)) => (Time::UnixMilliseconds, word),
-            Some(_) => return Ok(Ttl::Keep),
-        };
-        time.positive_ttl(word, now, "set")
+        let Some((name, word)) = self.ttl else { return Ok(Ttl::None) };
+        Time::of_option(name).map_or(Ok(Ttl::Keep), |time| time.positive_ttl(word, now, "set"))
     }
 }
 
 pub(super) fn set(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    const NAMES: [&str; 10] = ["nx", "xx", "ifeq", "ifne", "ex", "px", "exat", "pxat", "keepttl", "get"];
     let key = &arguments[0];
-    let options = SetOptions::parse(&arguments[2..])?;
+    let options = SetOptions::parse(&arguments[2..], &NAMES)?;
     let ttl = options.ttl(writer.now())?;
     let row = writer.reader().row(key)?;
     let needs_value = options.is_get || matches!(options.condition, Some(("ifeq" | "ifne", _)));
@@ -180,6 +176,23 @@ pub(super) fn getdel(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcom
     Ok(before)
 }
 
+pub(super) fn getex(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let key = &arguments[0];
+    let options = SetOptions::parse(&arguments[1..], &["ex", "px", "exat", "pxat", "persist"])?;
+    let row = writer.reader().row(key)?;
+    let Some(value) = string(&writer.reader(), row.as_ref())? else { return Ok(Value::Null) };
+
+    if let Some((name, word)) = options.ttl {
+        match Time::of_option(name) {
+            Some(time) => {
+                writer.put(key, row.as_ref(), &Data::String(value), time.positive_ttl(word, writer.now(), "getex")?)?;
+            }
+            None => drop(expiry::persist(writer, arguments)?),
+        }
+    }
+    Ok(Value::bulk(value))
+}
+
 /// Redis's compare-and-delete.
 pub(super) fn delex(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     let (key, condition, value) = match arguments {
@@ -227,4 +240,12 @@ pub(super) fn incrby(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcom
 pub(super) fn decrby(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
     let increment = integer(&arguments[1])?.checked_neg();
     increase(writer, &arguments[0], increment.ok_or_else(|| Refusal::error("ERR decrement would overflow"))?)
+}
+
+pub(super) fn incrbyfloat(writer: &mut Writer<'_, '_>, arguments: &[Bytes]) -> Outcome {
+    let key = &arguments[0];
+    let row = writer.reader().row(key)?;
+    let sum = decimals::sum(string(&writer.reader(), row.as_ref())?.unwrap_or(b"0"), &arguments[1])?;
+    writer.put(key, row.as_ref(), &Data::String(sum.as_bytes()), Ttl::Keep)?;
+    Ok(Value::bulk(sum))
 }

@@ -41,7 +41,7 @@ fn has_changed(reader: &Reader<'_>, watches: &[Watch]) -> Outcome<bool> {
         reader.spend(0)?;
         match database.get(reader.state, key) {
             Some(row) if row.modified() > *revision => return Ok(true),
-            Some(_) => {}
+            Some(row) => reader.check_deadline(row),
             None => {
                 let oldest = missing.entry((database.keys(), database.row_key(key))).or_insert(*revision);
                 *oldest = (*oldest).min(*revision);

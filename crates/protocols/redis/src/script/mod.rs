@@ -25,6 +25,9 @@ pub(crate) trait Host {
     /// Runs one command. `arguments` begins with its name, in any case. The command's own error is an `Ok` with [`Value::Error`].
     /// An `Err` ends the script past every `pcall`, and [`run`] returns it. The call may unwind.
     fn call(&mut self, arguments: &[Bytes]) -> Result<Value, Value>;
+
+    /// The script ends, because it uses this part of Lua.
+    fn note_unsupported(&mut self, _name: &'static str) {}
 }
 
 /// The budget of one run.
@@ -53,14 +56,20 @@ pub(crate) fn run(
     host: &mut dyn Host,
 ) -> Result<Value, Value> {
     let mut globals = Globals { keys, arguments, host, refusal: None };
-    let result = with_heap(source, limits, |heap| match lua::run(source, NAME, heap, &mut globals) {
-        Ok(value) => conversions::to_reply(heap, value),
-        Err(Failure::Syntax { message, line }) => Ok(Value::Error(syntax_error(&message, line))),
-        Err(Failure::Raised { value, line }) => {
-            let message = conversions::to_error(heap, value)?;
-            Ok(Value::Error(format!("{message} script: {}, on @{NAME}:{line}.", sha1_hex(source))))
+    let result = with_heap(source, limits, |heap| {
+        let result = match lua::run(source, NAME, heap, &mut globals) {
+            Ok(value) => conversions::to_reply(heap, value),
+            Err(Failure::Syntax { message, line }) => Ok(Value::Error(syntax_error(&message, line))),
+            Err(Failure::Raised { value, line }) => {
+                let message = conversions::to_error(heap, value)?;
+                Ok(Value::Error(format!("{message} script: {}, on @{NAME}:{line}.", sha1_hex(source))))
+            }
+            Err(Failure::Refused(refusal)) => Err(refusal),
+        };
+        if let Err(Refusal::Unsupported(name)) = result {
+            globals.host.note_unsupported(name);
         }
-        Err(Failure::Refused(refusal)) => Err(refusal),
+        result
     });
     globals.refusal.map_or(result, Err)
 }

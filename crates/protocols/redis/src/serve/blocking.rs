@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use frontend::wait_for_shutdown;
-use node::{Failure, Interest, Operation};
+use node::{Failure, Interest, Operation, StreamId};
 use resp::{Answer, Client, Service as _, Value};
 use state::State;
 use tokio::time::{Sleep, sleep};
 use tracing::warn;
 
 use super::Shared;
-use super::commands::{Outcome, barrier, error_code, exec};
+use super::requests::{Outcome, barrier, error_code};
 use super::transaction::Batch;
 use super::waiters::Ticket;
 use crate::command::Watch;
@@ -147,11 +147,11 @@ impl Pop<'_> {
         if departure.has_happened() {
             return Ok((Value::NullArray, view));
         }
-        let deadline = |key: &Bytes| Entry::header_of(self.database.get(&view, key)?).deadline_unix_milliseconds;
+        let deadline = |key: &Bytes| Entry::deadline_of(self.database.get(&view, key)?);
         let deadlines: Vec<Option<u64>> = keys.iter().map(deadline).collect();
         drop(view);
         let words = [&[self.known.name.into()], keys, &["0".into()]].concat();
-        let (reply, view) = self.shared.dispatch(member, self.database, &self.known, words).await?;
+        let (reply, view) = self.shared.send(member, StreamId::NONE, self.database, self.known, words).await?;
         if let (true, Some([Value::Bulk(key), Value::Bulk(element)])) = (departure.has_happened(), reply.as_array()) {
             let deadline = keys.iter().position(|own| own == key).and_then(|index| deadlines[index]);
             // The last element took the key's TTL with it.
@@ -171,18 +171,18 @@ impl Pop<'_> {
     /// Returns an element to its end of the list. `lost_ttl` is a deadline for the key, if nothing has changed it since that revision.
     async fn put_back(&self, key: &Bytes, element: &Bytes, lost_ttl: Option<(u64, u64)>) -> Outcome {
         let member = &self.client.member;
-        let mut database = self.database;
+        let database = self.database;
         let name = if self.known.name == "blpop" { "lpush" } else { "rpush" };
         let push = vec![name.into(), key.clone(), element.clone()];
         if let Some((deadline, revision)) = lost_ttl {
             let commands = vec![push.clone(), vec!["pexpireat".into(), key.clone(), deadline.to_string().into()]];
             let batch =
                 Batch { commands, watches: vec![Watch::new(database, key.clone(), revision)], charges: Vec::new() };
-            match exec(member, &mut database, batch).await {
+            match self.shared.exec(member, StreamId::NONE, database, batch).await {
                 Ok((Value::NullArray, _)) | Err(Failure::NotApplied(_)) => {}
                 outcome => return outcome,
             }
         }
-        self.shared.dispatch(member, database, &Known { name, access: Access::Leader }, push).await
+        self.shared.send(member, StreamId::NONE, database, Known { name, access: Access::Leader }, push).await
     }
 }

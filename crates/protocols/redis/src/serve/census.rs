@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use node::{NodeId, PeerAnswer, QUESTION_BYTES_MAX, Topic};
+use node::{Answers, NodeId, PeerAnswer, QUESTION_BYTES_MAX, Topic};
 use resp::Value;
 
 use super::{NAME, Shared};
@@ -19,6 +19,9 @@ const TOPIC: Topic = Topic { protocol: PROTOCOL, number: 0 };
 
 /// The longest time for which a hung member delays the reply of `PUBLISH`.
 const PUBLISH_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// The most counts that pipelines may have under way at one member. The member has a limited number of open questions.
+pub(super) const PIPELINED_MAX: usize = 256;
 
 /// The parts of the members that answered, and the error if a part is missing.
 struct Census {
@@ -54,20 +57,27 @@ impl Shared {
     }
 
     /// The reply of `PUBLISH`. The message is sent in any case, so a missing part is no error.
-    pub(super) async fn count_receivers(&self, channel: Bytes) -> Value {
-        sum(self.census(b"publish", &[channel], PUBLISH_TIMEOUT).await.parts.iter())
+    pub(super) fn count_receivers(&self, channel: &Bytes) -> impl Future<Output = Value> + use<'_> {
+        let census = self.census(b"publish", std::slice::from_ref(channel), PUBLISH_TIMEOUT);
+        async { sum(census.await.parts.iter()) }
     }
 
-    async fn census(&self, name: &[u8], arguments: &[Bytes], timeout: Duration) -> Census {
+    /// Asks the members at once, and not at the first poll.
+    fn census(&self, name: &[u8], arguments: &[Bytes], timeout: Duration) -> impl Future<Output = Census> + use<'_> {
         let question = Value::bulks([name].into_iter().chain(arguments.iter().map(|word| &word[..]))).to_bytes();
-        let mut parts = vec![self.own_part(name, arguments)];
+        let own = self.own_part(name, arguments);
+        let is_too_large = question.len() > QUESTION_BYTES_MAX;
+        self.collect(own, is_too_large, self.member.ask_members(TOPIC, question, timeout))
+    }
+
+    async fn collect(&self, own: Value, is_too_large: bool, mut answers: Answers) -> Census {
+        let mut parts = vec![own];
         let status = self.member.status();
         let serving = status.members.iter().filter(|member| member.id != status.id && member.client.contains_key(NAME));
         let mut missing: BTreeMap<_, _> = serving.map(|member| (member.id, &member.name)).collect();
-        if !missing.is_empty() && question.len() > QUESTION_BYTES_MAX {
+        if !missing.is_empty() && is_too_large {
             return Census { parts, error: Some(too_large()) };
         }
-        let mut answers = self.member.ask_members(TOPIC, question, timeout);
         let mut gone = self.gone_members();
         while !missing.is_empty()
             && let Some((member, answer)) = answers.next().await

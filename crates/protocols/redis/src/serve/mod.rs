@@ -3,8 +3,10 @@
 mod blocking;
 mod census;
 mod commands;
+mod keys;
 mod messages;
 mod presence;
+mod requests;
 mod transaction;
 mod waiters;
 
@@ -13,6 +15,7 @@ use std::sync::{Arc, Mutex};
 use frontend::{Incoming, Serving, serve_connections};
 use node::Handle;
 use resp::{Password, Server, ServerOptions};
+use tokio::sync::Semaphore;
 use tokio::sync::watch::Receiver;
 
 use self::messages::Messages;
@@ -20,6 +23,7 @@ use self::presence::Presence;
 use self::waiters::Waiters;
 use crate::settings::Settings;
 use crate::tables::PROTOCOL;
+use crate::unsupported::Uses;
 
 /// The protocol's name in configuration keys.
 pub(crate) const NAME: &str = "redis";
@@ -30,7 +34,10 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) server: Arc<Server>,
     pub(crate) waiters: Waiters,
+    pub(crate) unsupported: Uses,
     messages: Messages,
+    /// The counts of subscribers that pipelines have under way.
+    counts: Semaphore,
     presence: Mutex<Presence>,
     shutdown: Receiver<bool>,
 }
@@ -56,7 +63,17 @@ pub(crate) fn start(
     let member = member.connection(PROTOCOL);
     let presence = Mutex::default();
     let waiters = Waiters::new(settings.limits.max_waiters);
-    let shared = Arc::new(Shared { member, settings, server, waiters, messages, presence, shutdown: shutdown.clone() });
+    let shared = Arc::new(Shared {
+        member,
+        settings,
+        server,
+        waiters,
+        unsupported: Uses::default(),
+        messages,
+        counts: Semaphore::new(census::PIPELINED_MAX),
+        presence,
+        shutdown: shutdown.clone(),
+    });
     let census = Arc::clone(&shared).answer_census();
     let view = Arc::clone(&shared);
     let work = async move {

@@ -43,6 +43,10 @@ impl Transaction {
         self.queue.is_some()
     }
 
+    pub(super) fn queued(&self) -> &[Vec<Bytes>] {
+        self.queue.as_deref().unwrap_or_default()
+    }
+
     /// `MULTI`.
     pub(super) fn open(&mut self) -> Value {
         if self.is_open() {

@@ -9,7 +9,7 @@
 //! 4, 5, 6       a spread hash, list or sorted set: u64 ID, insertions, elements and bytes
 //! ```
 //!
-//! Each field, value, element and member stands behind its u32 length.
+//! Each field, value, element and member stands behind its u32 length. The highest bit of the deadline marks an absolute time.
 
 use state::{LeaseId, Row, State};
 
@@ -17,13 +17,16 @@ use super::{Shape, Spread};
 
 pub(super) const OWN_ROWS: &str = "only this protocol writes its rows";
 
-/// The remaining time of a key whose deadline has passed while its lease lasts. With 0 or 1, waiting clients ask again without a pause.
+/// The mark in the first byte of a deadline. No deadline reaches this bit.
+const ABSOLUTE: u8 = 0x80;
+
+/// The estimate for a key whose deadline has passed while its lease lasts. With 0 or 1, waiting clients ask again without a pause.
 const OVERDUE_MILLISECONDS: u64 = 50;
 
 /// A key's value and TTL.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry<'a> {
-    /// By the clock of the leader that set it. It only serves `PTTL`: the lease ends the key.
+    /// By the clock of the leader that set it. The lease ends the key.
     pub(crate) deadline_unix_milliseconds: Option<u64>,
     /// [`LeaseId::NONE`] without a TTL.
     pub(crate) lease: LeaseId,
@@ -73,13 +76,28 @@ impl<'a> Entry<'a> {
                 }
             }
         }
-        let deadline_unix_milliseconds = Some(u64::from_be_bytes(*deadline)).filter(|deadline| *deadline != 0);
+        let deadline_unix_milliseconds = deadline_in(*deadline);
         Some(Entry { deadline_unix_milliseconds, lease, data })
     }
 
     /// The type and the TTL in a row. The value is empty unless it is spread, so a large one takes no time.
     pub(crate) fn header_of(row: &'a Row) -> Entry<'a> {
         Entry::decode(&row.value()[..Entry::HEADER_BYTES], row.lease()).unwrap_or_else(|| Entry::of(row))
+    }
+
+    /// The deadline in a row, without decoding its value.
+    pub(crate) fn deadline_of(row: &Row) -> Option<u64> {
+        deadline_in(*row.value()[1..].first_chunk().expect(OWN_ROWS))
+    }
+
+    /// Whether a client named the row's deadline as a Unix time.
+    pub(crate) fn is_absolute(row: &Row) -> bool {
+        row.value()[1] & ABSOLUTE != 0
+    }
+
+    /// Marks the deadline in the result of [`Data::encode`] as absolute.
+    pub(crate) fn mark_absolute(encoded: &mut [u8]) {
+        encoded[1] |= ABSOLUTE;
     }
 
     /// The value in a row, if it is spread.
@@ -93,7 +111,7 @@ impl<'a> Entry<'a> {
         Entry::spread_of(row).map_or(row.value().len() - Entry::HEADER_BYTES, |spread| spread.bytes)
     }
 
-    /// The answer of `PTTL`. `None` without a TTL.
+    /// An estimate of the remaining time, without the leader's deadlines. `None` without a TTL.
     pub(crate) fn remaining_milliseconds(&self, state: &State, now_unix_milliseconds: u64) -> Option<u64> {
         let by_clock = match self.deadline_unix_milliseconds?.saturating_sub(now_unix_milliseconds) {
             0 => return Some(OVERDUE_MILLISECONDS),
@@ -172,6 +190,11 @@ impl Data<'_> {
         }
         row
     }
+}
+
+fn deadline_in(mut bytes: [u8; 8]) -> Option<u64> {
+    bytes[0] &= !ABSOLUTE;
+    Some(u64::from_be_bytes(bytes)).filter(|deadline| *deadline != 0)
 }
 
 fn put_item(item: &[u8], row: &mut Vec<u8>) {

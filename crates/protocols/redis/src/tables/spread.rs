@@ -176,6 +176,11 @@ impl Spread {
         state.count(ELEMENTS, Included(&self.order_key(0, &[])), Excluded(&end))
     }
 
+    /// The number of members before this one, which has this score.
+    pub(crate) fn place(&self, state: &State, score: f64, member: &[u8]) -> usize {
+        state.count(ELEMENTS, Included(&self.order_key(0, &[])), Excluded(&self.order_key(order_of(score), member)))
+    }
+
     /// `present` is the member's [score](Spread::score) so far.
     pub(crate) fn set_score(
         &mut self,

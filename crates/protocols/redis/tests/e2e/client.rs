@@ -53,6 +53,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         self.next().await
     }
 
+    /// Like [`Client::check`], but sends all lines before it reads a reply.
+    pub(crate) async fn check_pipeline(&mut self, dialogue: &[(&str, &str)]) {
+        let lines: Vec<&str> = dialogue.iter().flat_map(|(line, _)| [*line, "\r\n"]).collect();
+        self.send_bytes(lines.concat().as_bytes()).await;
+        let replies: Vec<_> = dialogue.iter().map(|(_, reply)| ("", *reply)).collect();
+        self.check(&replies).await;
+    }
+
     pub(crate) async fn shown(&mut self, line: &str) -> String {
         show(&self.line(line).await)
     }

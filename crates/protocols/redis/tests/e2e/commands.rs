@@ -277,3 +277,25 @@ async fn a_lock_has_one_holder_across_members_and_ends_with_its_lease() {
         member.stop().await;
     }
 }
+
+#[tokio::test]
+async fn ranks_are_the_same_in_small_and_large_sorted_sets() {
+    let member = Member::alone(&[]).await;
+    let mut client = member.client().await;
+    for size in [5, 500] {
+        let fill = format!(r#"EVAL "for i = 1, {size} do redis.call('zadd', 'z', math.floor(i / 2), 'm' .. i) end" 0"#);
+        let dialogue = [
+            (fill.as_str(), "nil"),
+            ("ZRANK z m3", "2"),
+            ("ZRANK z m4 WITHSCORE", r#"[3, "2"]"#),
+            ("ZRANK z none WITHSCORE", "nil"),
+            ("ZRANK z m1 soon", "-ERR syntax error"),
+            ("ZREMRANGEBYRANK z 1 2", "2"),
+            ("ZRANK z m4", "1"),
+            ("ZREMRANGEBYRANK z 0 -1", &(size - 2).to_string()),
+            ("EXISTS z", "0"),
+        ];
+        client.check(&dialogue).await;
+    }
+    member.stop().await;
+}

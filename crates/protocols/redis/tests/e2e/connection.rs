@@ -57,12 +57,17 @@ async fn the_opening_commands_of_libraries_keep_the_connection() {
             ("ping 'a b'", r#""a b""#),
             ("ECHO", "-ERR wrong number of arguments for 'echo' command"),
             ("COMMAND INFO get none", r#"[["get", 2, [], 0, 0, 0, [], [], [], []], nil]"#),
+            ("COMMAND GETKEYS mset a 1 b 2", r#"["a", "b"]"#),
+            (r#"EVAL "return redis.pcall('info')" 0"#, "-ERR This Redis command is not allowed from script"),
             ("ROLE", r#"["master", *"#),
             ("INFO replication", r##""# Replication\r\nrole:master\r\nconnected_slaves:0\r\n""##),
         ])
         .await;
     assert!(client.shown("INFO").await.contains(r"\r\nloading:0\r\n"));
     assert!(client.shown("CLIENT LIST").await.contains("lib-name=redis-py lib-ver=8.2"));
+    let by_id = format!("CLIENT LIST ID 0 {}", client.shown("CLIENT ID").await);
+    client.check(&[("RESET", "RESET"), ("CLIENT LIST ID 0", r#""""#), ("CLIENT LIST TYPE pubsub", r#""""#)]).await;
+    assert!(client.shown(&by_id).await.contains("lib-name=redis-py lib-ver=8.2"));
     let listed = || {
         let mut page = Page::new(Vec::new(), 10);
         member.view.clients(&mut page);
@@ -129,6 +134,7 @@ async fn a_password_guards_every_command_until_auth() {
     client.check(&[("", r#"{"server"*"#), ("", "OK"), ("RESET", "RESET")]).await;
     client.send_bytes(b"*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;
     client.check(&[("", "-ERR Protocol error: the command is too large: the limit is 8192 bytes before AUTH")]).await;
+    member.client().await.check(&[("*11", "-ERR Protocol error: unauthenticated multibulk length")]).await;
     member.stop().await;
 }
 
@@ -164,7 +170,9 @@ async fn a_pipeline_outlives_its_client_under_a_working_leader_and_ends_with_it_
 
     let other = other.stop().await;
     member.until_alone().await;
-    assert_eq!(replies(&mut leaderless).await, "-TRYAGAIN not applied: no leader\r\n");
+    let refused = replies(&mut leaderless).await;
+    assert!(refused.starts_with("-TRYAGAIN not applied: no leader\r\n"), "{refused}");
+    assert!(refused.lines().all(|line| line.starts_with("-TRYAGAIN not applied")), "{refused}");
 
     let _other = other.start().await;
     assert_eq!(member.client().await.shown("INCR count").await, "21");

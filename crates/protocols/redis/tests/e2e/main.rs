@@ -10,8 +10,10 @@ mod guards;
 mod member;
 mod messages;
 mod operations;
+mod pipelines;
 mod promises;
 mod scripts;
+mod time;
 mod transactions;
 
 use test_kit::{eventually, within};

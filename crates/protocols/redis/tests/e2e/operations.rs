@@ -122,3 +122,26 @@ async fn the_console_shows_and_searches_large_collections_until_they_expire() {
     }
     member.stop().await;
 }
+
+#[tokio::test]
+async fn the_view_names_unsupported_commands_and_their_client_but_no_password_and_no_probe() {
+    let members = Member::three(&[]).await;
+    members[0].take_over().await;
+    let mut client = members[1].client().await;
+    let script = r#"EVAL "redis.pcall('xadd') return 'hidden'" 0"#;
+    for line in
+        ["SADD a b", "sadd a b", "my-password", "CONFIG GET save", "WAIT 0 0", script, "EVAL cjson.encode(1) 0", "INFO"]
+    {
+        client.line(line).await;
+    }
+
+    let problems = members[1].view.summary().problems;
+    let found: Vec<_> =
+        problems.iter().map(|problem| (problem.text.split([' ', ',']).nth(2).unwrap(), problem.count)).collect();
+    assert_eq!(found, [("SADD", 2), ("XADD", 1), ("cjson", 1)]);
+    assert!(
+        problems
+            .iter()
+            .all(|problem| problem.kind == "unsupported_commands" && problem.subjects[0].starts_with("127."))
+    );
+}

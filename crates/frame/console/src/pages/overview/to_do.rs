@@ -92,8 +92,11 @@ fn of_limit(input: &Input<'_>, open: &OpenProblem) -> Option<Task> {
     if input.shows_names && !problem.subjects.is_empty() {
         sentence = words::last_clients(language, sentence, problem.subjects.join(comma));
     }
+    let component = open.protocol.as_deref().and_then(|protocol| input.component(protocol));
+    let label = component.and_then(|component| component.labels.problem(&problem.kind));
+    let translated = label.map_or(words::LIMIT_ADVICE, |label| label.advice);
     // The English advice has the step for this limit.
-    let advice = if language == Language::English { problem.advice.as_str() } else { language.of(words::LIMIT_ADVICE) };
+    let advice = if language == Language::English { problem.advice.as_str() } else { language.of(translated) };
     Some(Task { is_of_users: true, ..Task::new(Tone::Warning, sentence, advice) })
 }
 

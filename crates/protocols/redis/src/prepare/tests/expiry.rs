@@ -1,9 +1,12 @@
 //! Leases of keys, and the answers about their remaining time.
 
+use node::Protocol as _;
 use resp::Value;
 
-use super::Bench;
-use crate::tables::DECISIONS;
+use super::{Bench, CONTEXT, FIRST, words};
+use crate::command;
+use crate::prepare::read;
+use crate::tables::{DECISIONS, Data};
 
 #[test]
 fn only_the_lease_ends_a_key_and_an_overdue_key_makes_no_waiter_spin() {
@@ -71,4 +74,48 @@ fn absolute_times_count_from_the_clock_of_the_leader() {
     let ttl = |key| bench.state.lease(bench.lease(key)).unwrap().ttl_milliseconds;
     assert_eq!((ttl("a"), ttl("b")), (1750, 1));
     assert_eq!(bench.ask("TIME"), Value::bulks(["1000", "250000"]));
+}
+
+#[test]
+fn only_an_absolute_time_is_a_fixed_end_and_only_after_the_upgrade() {
+    let mut bench = Bench::new();
+    for (lines, is_fixed) in [
+        (&["SET a 1 PXAT 2000000"][..], true),
+        (&["INCR a", "RENAME a b", "RENAME b a", "SET a 2 KEEPTTL"], true),
+        (&["PEXPIRE a 1000000"], false),
+        (&["GETEX a EXAT 2000"], true),
+        (&["DEL a", "RPUSH a 1", "EXPIREAT a 2000", "RPUSH a 2"], true),
+    ] {
+        bench.run(lines);
+        assert_eq!(bench.redis.fixed_end(&bench.state, bench.lease("a")), is_fixed.then_some(2_000_000), "{lines:?}");
+        assert_eq!(bench.integer("PTTL a"), 1_000_000);
+    }
+
+    bench.decide(|redis, transaction| {
+        transaction.set_peer_protocol(11);
+        redis.prepare(&CONTEXT, transaction, &command::single(FIRST, words("SET a v PXAT 2000000")))
+    });
+    assert_eq!(FIRST.get(&bench.state, b"a").unwrap().value(), Data::String(b"v").encode(Some(2_000_000)));
+}
+
+#[test]
+fn the_clock_of_a_follower_ends_no_key_but_asks_the_leader() {
+    let mut bench = Bench::new();
+    bench.run(&["SET a v PX 200"]);
+    let read = |after: u64| read(&bench.follower, &bench.redis.limits, FIRST, &words("GET a"), bench.now + after);
+    assert_eq!([read(199), read(200)], [Some(Value::bulk("v")), None]);
+}
+
+#[test]
+fn an_old_member_gets_no_reply_with_an_unsupported_name() {
+    let mut bench = Bench::new();
+    let request = command::single(FIRST, words("EVAL cjson.encode(1) 0"));
+    for (version, expected) in [(11, None), (12, Some("cjson"))] {
+        let reply = bench.decide(|redis, transaction| {
+            transaction.set_peer_protocol(version);
+            redis.prepare(&CONTEXT, transaction, &request)
+        });
+        assert_eq!(command::split_unsupported(&reply).map(|(name, _)| name), expected);
+        assert_eq!(Value::from_bytes(&reply).is_ok(), version == 11);
+    }
 }

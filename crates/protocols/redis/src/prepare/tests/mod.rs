@@ -127,7 +127,7 @@ fn garbage_is_refused_and_changes_nothing() {
     let mut bench = Bench::new();
     let before = bench.state.hash();
     for request in
-        [Bytes::new(), "garbage".into(), command::single(FIRST, Vec::new()), command::single(FIRST, words("FLUSHALL"))]
+        [Bytes::new(), "garbage".into(), command::single(FIRST, Vec::new()), command::single(FIRST, words("SADD a b"))]
     {
         assert!(bench.request(&request).is_error());
     }

@@ -41,7 +41,7 @@ proptest! {
             let known = classify(&words).unwrap();
             let reply = bench.request(&command::single(FIRST, words.clone()));
             if known.access == Access::Read {
-                prop_assert_eq!(&read(&bench.follower, &bench.redis.limits, FIRST, &words), &reply);
+                prop_assert_eq!(&read(&bench.follower, &bench.redis.limits, FIRST, &words, bench.now).unwrap(), &reply);
             }
             if known.access == Access::Read || (reply.is_error() && !known.name.starts_with("eval")) {
                 prop_assert_eq!(bench.state.hash(), before);

@@ -9,7 +9,9 @@ use crate::prepare::read;
 
 /// The next cursor and the keys of a page, from the follower.
 fn page(bench: &Bench, cursor: &str, count: usize) -> (String, Vec<String>) {
-    let reply = read(&bench.follower, &bench.redis.limits, FIRST, &words(&format!("SCAN {cursor} COUNT {count}")));
+    let reply =
+        read(&bench.follower, &bench.redis.limits, FIRST, &words(&format!("SCAN {cursor} COUNT {count}")), bench.now)
+            .unwrap();
     let [cursor, keys] = reply.as_array().unwrap() else { panic!("{reply:?}") };
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     (text(cursor), keys.as_array().unwrap().iter().map(text).collect())

@@ -83,22 +83,37 @@ impl Pair {
     /// Sends a command to both, and notes a difference under the name `case`. Returns the reply if both give it.
     fn ask(&mut self, case: &str, words: &[&str]) -> Option<Reply> {
         let [found, expected] = self.clients.each_mut().map(|client| client.call(words).unwrap());
-        let agree = is_same(&found, &expected);
+        self.compare(case, &found, &expected).then_some(found)
+    }
+
+    fn compare(&mut self, case: &str, found: &Reply, expected: &Reply) -> bool {
+        let agree = is_same(found, expected);
         if !agree {
             self.differences.push(format!("{case}\n  Redis:    {expected:?}\n  Conclave: {found:?}"));
             if self.differences.len() == DIFFERENCES_MAX {
                 self.finish();
             }
         }
-        agree.then_some(found)
+        agree
     }
 
     /// Sends a random command of a rule behind the words of `prefix`, and returns its text.
     fn command(&mut self, rule: &str, prefix: &[&str]) -> String {
         let line = self.draw(rule, 0);
-        let words = line.split(' ').map(|word| if word == "EMPTY" { "" } else { word });
         let case = format!("{} {line}", prefix.join(" "));
-        self.ask(&case, &prefix.iter().copied().chain(words).collect::<Vec<_>>());
+        self.ask(&case, &prefix.iter().copied().chain(words_of(&line)).collect::<Vec<_>>());
+        case
+    }
+
+    /// Sends random commands of a rule to both, and reads the replies only after the last one.
+    fn pipeline(&mut self, rule: &str, count: usize) -> String {
+        let lines: Vec<String> = (0..count).map(|_| self.draw(rule, 0)).collect();
+        let [found, expected] = self.clients.each_mut().map(|client| {
+            lines.iter().for_each(|line| client.send(&words_of(line).collect::<Vec<_>>()).unwrap());
+            Reply::List(lines.iter().map(|_| client.receive().unwrap()).collect())
+        });
+        let case = lines.join("; ");
+        self.compare(&case, &found, &expected);
         case
     }
 
@@ -106,6 +121,10 @@ impl Pair {
         let replay = format!("CONCLAVE_SEED={} cargo test -p conclave-e2e redis::compared", self.seed);
         assert!(self.differences.is_empty(), "{}\n{replay}", self.differences.join("\n"));
     }
+}
+
+fn words_of(line: &str) -> impl Iterator<Item = &str> {
+    line.split(' ').map(|word| if word == "EMPTY" { "" } else { word })
 }
 
 /// Whether a member's reply is that of Redis 7.0, which prints a score with 17 digits. Members print as few as they need, like Redis since 7.2.
@@ -135,7 +154,7 @@ fn only_the_last_digits_of_a_long_score_may_differ() {
 fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
     let mut pair = Pair::start();
     for _ in 0..3000 {
-        let case = match pair.random.below(8) {
+        let case = match pair.random.below(10) {
             0 => pair.command("command", &["EVAL", CALL, "0"]),
             1 => {
                 pair.ask("WATCH", &["WATCH", "a", "h"]);
@@ -146,6 +165,8 @@ fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
                 pair.ask(&case, &["EXEC"]);
                 case
             }
+            2 => pair.pipeline("command", 12),
+            3 => pair.command("keyed", &[]),
             _ => pair.command("command", &[]),
         };
         // With different keys, later differences would tell nothing new.
