@@ -166,7 +166,7 @@ fn random_commands_get_the_replies_and_leave_the_keys_of_a_real_redis() {
                 case
             }
             2 => pair.pipeline("command", 12),
-            3 => pair.command("keyed", &[]),
+            3 => pair.command("keyed", &["COMMAND", "GETKEYS"]),
             _ => pair.command("command", &[]),
         };
         // With different keys, later differences would tell nothing new.
