@@ -2,8 +2,9 @@
 //!
 //! | mark | part of the memory | beyond it |
 //! |---|---|---|
-//! | short | 28/32 | history above its floors is compacted, and old states stop growing |
-//! | clients | 29/32 | connections, watches and large messages get only their protocol's floor |
+//! | short | 27/32 | history above its floors is compacted, and old states stop growing |
+//! | watches | 28/32 | watches, subscriptions and open streams get only their protocol's floor |
+//! | clients | 29/32 | so do connections and large messages |
 //! | full | 30/32 | writes that add data are refused |
 //!
 //! An *old state* is a clone that a read, a snapshot or a backup still uses. It keeps the rows that writes replace.
@@ -15,7 +16,8 @@ const UNMEASURED_BYTES: u64 = 16 << 20;
 
 /// The marks are counted in this many parts of the memory.
 const PARTS: u64 = 32;
-const SHORT_PARTS: u64 = 28;
+const SHORT_PARTS: u64 = 27;
+const WATCH_PARTS: u64 = 28;
 const CLIENT_PARTS: u64 = 29;
 const FULL_PARTS: u64 = 30;
 
@@ -29,7 +31,14 @@ impl Limits {
         self.memory_parts(SHORT_PARTS)
     }
 
-    /// The size of the process up to which clients get more than their floors.
+    /// The size of the process up to which watches get more than their floors. They stop before the connections do, so
+    /// that a flood of them locks no client out.
+    #[must_use]
+    pub fn watches_memory_bytes(&self) -> u64 {
+        self.memory_parts(WATCH_PARTS)
+    }
+
+    /// The same for connections and large messages.
     #[must_use]
     pub fn clients_memory_bytes(&self) -> u64 {
         self.memory_parts(CLIENT_PARTS)

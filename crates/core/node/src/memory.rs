@@ -56,8 +56,9 @@ pub struct Memory {
     assured_bytes: usize,
     /// See [`Limits::is_memory_tight`].
     is_strict: bool,
-    /// The memory that clients could still take at the last measurement.
+    /// The memory that watches could still take at the last measurement.
     free_bytes: AtomicUsize,
+    takes_connections: AtomicBool,
     is_short: AtomicBool,
     reserve_bytes: usize,
     common: Pool,
@@ -113,6 +114,7 @@ impl Memory {
             assured_bytes,
             is_strict,
             free_bytes: AtomicUsize::new(usize::MAX),
+            takes_connections: AtomicBool::new(true),
             is_short: AtomicBool::new(false),
             reserve_bytes,
             common,
@@ -142,12 +144,17 @@ impl Memory {
         }))
     }
 
-    /// Records a measurement of the process.
-    pub(crate) fn measured(&self, free_bytes: u64, is_short: bool) {
-        let free_bytes = usize::try_from(free_bytes).unwrap_or(usize::MAX);
-        self.free_bytes.store(free_bytes, Ordering::Relaxed);
-        self.is_short.store(is_short, Ordering::Relaxed);
-        self.common.allow_more(free_bytes);
+    /// Records the size of the process.
+    pub(crate) fn measured(&self, limits: &Limits, held_bytes: u64) {
+        let below = |mark: u64| usize::try_from(mark.saturating_sub(held_bytes)).unwrap_or(usize::MAX);
+        let for_watches = below(limits.watches_memory_bytes());
+        let for_messages = below(limits.clients_memory_bytes());
+        self.is_short.store(held_bytes > limits.short_memory_bytes(), Ordering::Relaxed);
+        self.free_bytes.store(for_watches, Ordering::Relaxed);
+        self.takes_connections.store(for_messages > 0, Ordering::Relaxed);
+
+        // A message waits for its charge. A subscription does not.
+        self.common.allow_more(for_watches, for_messages);
     }
 
     /// Whether the process has passed [`Limits::short_memory_bytes`].
@@ -156,7 +163,7 @@ impl Memory {
         self.is_short.load(Ordering::Relaxed)
     }
 
-    /// Whether the process has this much free memory for clients.
+    /// Whether the process has this much memory below [`Limits::watches_memory_bytes`].
     #[must_use]
     pub fn has_free(&self, bytes: usize) -> bool {
         bytes <= self.free_bytes.load(Ordering::Relaxed)
@@ -165,7 +172,7 @@ impl Memory {
     /// Whether the process has memory for another connection of a protocol that has `open` ones.
     #[must_use]
     pub fn has_room_for_connection(&self, open: usize) -> bool {
-        open < self.assured_bytes / ASSURED_BYTES_PER_CONNECTION || self.has_free(SMALL_BYTES)
+        open < self.assured_bytes / ASSURED_BYTES_PER_CONNECTION || self.takes_connections.load(Ordering::Relaxed)
     }
 
     /// Whether a protocol may raise its lasting [charge](Share::charge), such as that of open streams, from `before` to

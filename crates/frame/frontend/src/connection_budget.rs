@@ -96,14 +96,18 @@ impl ConnectionShare {
         self.budget.limit
     }
 
-    /// Counts a new connection, unless the protocol's reserve and the common part are full. [`crate::Incoming`] calls it for clients.
-    #[must_use]
-    pub fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
+    /// [`ConnectionShare::admit`] for a client, whose connection also needs memory.
+    pub(crate) fn admit_client(self: &Arc<Self>) -> Option<BudgetPermit> {
         if !self.has_memory() {
             self.count_refusal();
             return None;
         }
+        self.admit()
+    }
 
+    /// Counts a new connection, unless the protocol's reserve and the common part are full.
+    #[must_use]
+    pub fn admit(self: &Arc<Self>) -> Option<BudgetPermit> {
         let parts = [&self.reserve, &self.budget.common];
         let Some(permit) = parts.into_iter().find_map(|part| Arc::clone(part).try_acquire_owned().ok()) else {
             self.count_refusal();

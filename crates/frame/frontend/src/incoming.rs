@@ -240,7 +240,7 @@ impl Incoming {
         };
         if let Some(scope) = &self.scope {
             scope.paths.accepted(client.ip());
-            permit.budget = scope.connections.admit();
+            permit.budget = scope.connections.admit_client();
             if permit.budget.is_none() {
                 scope.refused_connections.note(Instant::now(), crate::connection_budget::KEY, client.ip(), None);
                 refused(&|| scope.connections.refusal(scope.name));

@@ -14,7 +14,8 @@ pub(super) struct Pool {
     pub(super) size: usize,
     /// A request above this size is granted as soon as this many bytes are free.
     largest: usize,
-    /// The part of `size` for which the process has memory.
+    /// The part of `size` for which the process has memory: for [`Pool::try_take`], and for [`Pool::take`].
+    usable_at_once: AtomicUsize,
     usable: AtomicUsize,
     held: AtomicUsize,
     waiters: AtomicUsize,
@@ -37,6 +38,7 @@ impl Pool {
         Pool {
             size,
             largest: usize::MAX,
+            usable_at_once: AtomicUsize::new(size),
             usable: AtomicUsize::new(size),
             held,
             waiters,
@@ -55,7 +57,7 @@ impl Pool {
         self.waiters.fetch_add(1, SeqCst);
         let _waiter = Waiter(self);
         let _first = self.queue.lock().await;
-        while !self.take_if_free(bytes) {
+        while !self.take_if_free(bytes, &self.usable) {
             self.freed.notified().await;
         }
         Taken(self, bytes)
@@ -63,12 +65,14 @@ impl Pool {
 
     /// Takes `bytes` if they are free and no task waits.
     pub(super) fn try_take(&self, bytes: usize) -> Option<Taken<'_>> {
-        (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes)).then(|| Taken(self, bytes))
+        (self.waiters.load(SeqCst) == 0 && self.take_if_free(bytes, &self.usable_at_once)).then(|| Taken(self, bytes))
     }
 
-    /// Limits the pool to `bytes` more than it holds now, within its size.
-    pub(super) fn allow_more(&self, bytes: usize) {
-        self.usable.store(self.held.load(SeqCst).saturating_add(bytes).min(self.size), SeqCst);
+    /// Limits the bytes beyond those that the pool holds now: for callers that do not wait, and for all.
+    pub(super) fn allow_more(&self, at_once: usize, in_all: usize) {
+        let held = self.held.load(SeqCst);
+        self.usable_at_once.store(held.saturating_add(at_once).min(self.size), SeqCst);
+        self.usable.store(held.saturating_add(in_all).min(self.size), SeqCst);
         self.give_back(0);
     }
 
@@ -87,8 +91,8 @@ impl Pool {
         }
     }
 
-    fn take_if_free(&self, bytes: usize) -> bool {
-        let usable = self.usable.load(SeqCst);
+    fn take_if_free(&self, bytes: usize, usable: &AtomicUsize) -> bool {
+        let usable = usable.load(SeqCst);
         let add = |held: usize| {
             held.checked_add(bytes).filter(|_| held == 0 || held.saturating_add(bytes.min(self.largest)) <= usable)
         };

@@ -162,7 +162,8 @@ async fn tasks_on_several_threads_are_all_woken_and_stay_within_the_budget() {
 fn without_free_memory_each_protocol_keeps_its_floors_and_waiters_go_on_later() {
     let memory = memory();
     let _lasting = memory.share(GREEDY).try_reserve(MIB).unwrap();
-    memory.measured(0, true);
+    let limits = Limits { memory_bytes: Some(256 << 20), ..Limits::default() };
+    memory.measured(&limits, limits.clients_memory_bytes());
     let _greedy = fill(&memory, GREEDY, MIB / 2);
     assert_eq!(memory.uses()[&GREEDY].bytes, 2 * MIB, "only the reserve was left");
     assert!(memory.share(QUIET).try_reserve(MIB).is_ok());
@@ -172,6 +173,7 @@ fn without_free_memory_each_protocol_keeps_its_floors_and_waiters_go_on_later() 
     let share = memory.share(GREEDY);
     let mut waiting = pin!(share.reserve(MIB));
     assert!(poll(waiting.as_mut()).is_none());
-    memory.measured(MIB as u64, false);
+    memory.measured(&limits, limits.watches_memory_bytes());
+    assert!(!memory.has_room_to_keep(MIB, MIB + 1), "watches stop first");
     assert!(poll(waiting).is_some() && memory.has_room_for_connection(32));
 }

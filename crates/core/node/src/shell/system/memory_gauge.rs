@@ -30,8 +30,7 @@ fn run(shared: &Weak<Shared>) {
     while let Some(shared) = shared.upgrade() {
         let limits = &shared.limits;
         let held_bytes = held_bytes();
-        let free_bytes = limits.clients_memory_bytes().saturating_sub(held_bytes);
-        shared.memory.measured(free_bytes, held_bytes > limits.short_memory_bytes());
+        shared.memory.measured(limits, held_bytes);
 
         // Each report wakes the event loop, so only a change near the marks is reported at once.
         let excess_mebibytes = held_bytes.saturating_sub(limits.short_memory_bytes()).div_ceil(1 << 20);
