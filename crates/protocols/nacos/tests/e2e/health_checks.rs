@@ -87,7 +87,7 @@ async fn unhealthy_instances_that_hang_do_not_delay_the_checks_of_healthy_ones()
     let slow = [("nacos.health_check_timeout", "1m"), ("nacos.concurrent_health_checks", "1")];
     let member = Member::alone(&[FAST_CHECKS, &slow].concat()).await;
     let silent = register_silent(&member, 1).await;
-    let _hanging_check = silent[0].accept().await.unwrap();
+    let (hanging_check, _) = silent[0].accept().await.unwrap();
 
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -95,6 +95,8 @@ async fn unhealthy_instances_that_hang_do_not_delay_the_checks_of_healthy_ones()
     let client = Client::connect(&member, "naming").await;
     client.ok("PersistentInstanceRequest", registration("database", port)).await;
     wait_for_health(&member, port, false).await;
+    let end = std::io::Read::read_to_end(&mut hanging_check.into_std().unwrap(), &mut Vec::new());
+    assert_eq!(end.map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock), "the first check still hangs");
 }
 
 #[tokio::test]
