@@ -39,6 +39,7 @@ struct Tally {
     answered: i64,
     applied: i64,
     last_applied: i64,
+    wrong_reply: Option<Reply>,
 }
 
 impl Load {
@@ -68,12 +69,11 @@ impl Load {
             if matches!(&reply, Reply::Error(error) if error.starts_with("TRYAGAIN")) {
                 continue;
             }
-            // So no refused write was applied, and no acknowledged one is missing or doubled.
-            assert_eq!(
-                reply.list(),
-                [tally.last_applied, tally.applied + 1].map(Reply::Integer),
-                "{key}: {reply:?}, {tally:?}"
-            );
+            // The reply shows a refused write that was applied, and an acknowledged one that is missing or doubled.
+            if reply.list() != [tally.last_applied, tally.applied + 1].map(Reply::Integer) {
+                tally.wrong_reply = Some(reply);
+                break;
+            }
             tally.applied += 1;
             tally.last_applied = tally.answered;
             self.acknowledged[index].fetch_add(1, Ordering::Relaxed);
@@ -130,6 +130,7 @@ fn pipelined_writes_are_never_reordered_or_doubled_while_leaders_are_killed() {
 
     let ask = |words: &[&str]| wait_until(words[0], || Client::connect(&addresses[0])?.ok(words));
     for (key, tally) in tallies {
+        assert_eq!(tally.wrong_reply, None, "{key}: {tally:?}");
         let stored = ask(&["HMGET", &key, "last", "writes"]);
         let [last, writes] = [0, 1].map(|at| stored.list()[at].text().map_or(0, |text| text.parse::<i64>().unwrap()));
         // The outcome of the unanswered writes is unknown.
