@@ -129,6 +129,12 @@ impl Client {
         }
     }
 
+    /// The bytes of the protocol's history, by the member that has answered last.
+    pub(super) fn history_bytes(&self) -> Option<u64> {
+        let report = self.runtime.block_on(self.current.as_ref()?.status()).ok()?;
+        report.protocol_history_bytes.get(&self.request.protocol).copied()
+    }
+
     /// The number and the bytes of the protocol's old versions, by the member that has answered last. `None`: it names none.
     pub(super) fn old_versions(&self) -> Option<(u64, u64)> {
         let source = self.current.as_ref()?;

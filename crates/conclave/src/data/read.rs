@@ -57,9 +57,13 @@ pub(super) fn sizes(client: &mut Client, depth: usize, json: bool) -> anyhow::Re
     let items: u64 = folders.iter().map(|folder| folder.items).sum();
     let bytes: u64 = folders.iter().map(|folder| folder.bytes).sum();
     // They are counted for the whole protocol, so a folder has no line for them.
-    let versions = if client.request.name.is_empty() { client.old_versions() } else { None };
+    let (history, versions) =
+        if client.request.name.is_empty() { (client.history_bytes(), client.old_versions()) } else { (None, None) };
     if json {
         let mut report = serde_json::json!({ "items": items, "bytes": bytes, "folders": folders });
+        if let Some(bytes) = history {
+            report["history_bytes"] = bytes.into();
+        }
         if let Some((items, bytes)) = versions {
             report["old_versions"] = serde_json::json!({ "items": items, "bytes": bytes });
         }
@@ -70,11 +74,12 @@ pub(super) fn sizes(client: &mut Client, depth: usize, json: bool) -> anyhow::Re
     let name = |folder: &Size| if folder.name.is_empty() { "(no folder)".to_owned() } else { shown(&folder.name) };
     let rows = folders.iter().map(|folder| [size(folder.bytes), folder.items.to_string(), name(folder)]);
     let total = [size(bytes), items.to_string(), "(total)".to_owned()];
+    let history = history.map(|bytes| [size(bytes), "-".to_owned(), "(history, beside the total)".to_owned()]);
     let versions =
         versions.map(|(items, bytes)| [size(bytes), items.to_string(), "(old versions, beside the total)".to_owned()]);
     terminal::print(&terminal::table(
         ["SIZE", "ITEMS", "PREFIX"],
-        rows.chain([total]).chain(versions),
+        rows.chain([total]).chain(history).chain(versions),
         Style::for_output(),
     ));
     Ok(())

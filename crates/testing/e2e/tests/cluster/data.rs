@@ -71,6 +71,7 @@ fn all_bytes_pass_through_pipes_and_each_command_has_json() {
     assert_eq!(data_json(&ensemble, "get nacos/public/G/app")["value"], "a");
     let folders = json!([{"name": "/app/b/", "items": 2, "bytes": 24}, {"name": "/app/a/", "items": 1, "bytes": 9}]);
     assert_eq!(data_json(&ensemble, "du etcd//app/"), json!({"items": 3, "bytes": 33, "folders": folders}));
+    assert!(data_json(&ensemble, "du etcd")["history_bytes"].as_u64() > Some(33));
 
     assert!(refusal(&ensemble, "rm --recursive etcd//app").contains("nothing was changed"));
     assert_eq!(data_json(&ensemble, "rm --recursive etcd//app --yes"), json!({"deleted": 3}));
