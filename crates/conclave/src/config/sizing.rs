@@ -211,9 +211,10 @@ impl Configuration {
         (quota / MIB).max(1) * MIB
     }
 
-    /// A history that the file sets never gives way, so it takes its further room from the quota.
+    /// A history that the file sets never gives way, so it takes its further room from the quota. Without
+    /// `limits.memory_bytes`, only the measured process limits both.
     fn history_beyond_floors(&self, memory: u64) -> u64 {
-        if !self.states(HISTORY_BYTES) {
+        if !self.states(HISTORY_BYTES) || self.memory_bytes.is_none() {
             return 0;
         }
         let served = self.served_datasets();

@@ -38,7 +38,7 @@ pub(super) fn find_room(
     // An older member does not report the bytes that it would free.
     let freed = report.freed_bytes.get(name).copied().unwrap_or(present.bytes + present.rows * report.quota_row_bytes);
     let staying = report.state_bytes.saturating_sub(freed);
-    let raised = if report.quota_row_bytes > 0 { "the members' memory" } else { "the quota" };
+    let raised = if report.quota_row_bytes > 0 { "the members' memory, finish an open upgrade" } else { "the quota" };
     ensure!(
         staying + needed <= report.refill_limit_bytes.max(limit) || is_small,
         "quota exceeded: the load needs {needed} bytes beside the {staying} bytes that it does not replace, quota.hard_bytes = \

@@ -108,7 +108,7 @@ impl Quota {
     /// The size of all data, as this quota counts it.
     #[must_use]
     pub fn counted_bytes(&self, state: &State) -> u64 {
-        state.bytes() + (state.rows() + state.leased_rows()) as u64 * self.row_bytes
+        state.bytes() + self.overhead(state.rows() + state.leased_rows(), state.key_copy_bytes())
     }
 
     /// The bytes that this quota counts on top of these tables' size. Tiny rows take many times their size in memory.
@@ -117,8 +117,13 @@ impl Quota {
         if self.row_bytes == 0 {
             return 0;
         }
-        let tables = tables.iter().filter(|table| !table.id.is_decision_table());
-        tables.map(|table| (state.len(table.id) + state.leased_len(table.id)) as u64).sum::<u64>() * self.row_bytes
+        let tables = tables.iter().map(|table| table.id).filter(|id| !id.is_decision_table());
+        tables.map(|id| self.overhead(state.len(id) + state.leased_len(id), state.table_key_copy_bytes(id))).sum()
+    }
+
+    /// Long keys count with their copies, so that deleting them always fits.
+    fn overhead(&self, rows: usize, key_copy_bytes: u64) -> u64 {
+        if self.row_bytes == 0 { 0 } else { rows as u64 * self.row_bytes + key_copy_bytes }
     }
 
     /// The part of [`Quota::counted_bytes`] that a protocol's [old versions](Protocol::old_version_tables) take.

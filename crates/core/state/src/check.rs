@@ -2,7 +2,7 @@
 
 use crate::feed::Feed;
 use crate::state::State;
-use crate::table::weight;
+use crate::table::{key_copy_bytes, weight};
 use crate::tables::Size;
 
 impl State {
@@ -22,10 +22,11 @@ impl State {
     fn check_rows(&self) {
         let mut attached = 0;
         for (spec, table) in self.specs().iter().zip(self.tables().iter()) {
-            let mut bytes = 0;
+            let (mut bytes, mut copies) = (0, 0);
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
                 bytes += weight(key, row);
+                copies += key_copy_bytes(key, row);
                 let created = row.created();
                 let modified = row.modified();
                 assert!(
@@ -38,12 +39,22 @@ impl State {
                     attached += 1;
                 }
             }
-            assert_eq!(table.bytes, bytes, "the bytes of {} are miscounted", spec.name);
+            assert_eq!(
+                (table.bytes, table.key_copy_bytes),
+                (bytes, copies),
+                "the bytes of {} are miscounted",
+                spec.name
+            );
         }
         let counted = || self.tables().iter().filter(|table| !table.id.is_decision_table());
         let rows = counted().map(|table| table.rows.len()).sum();
         let bytes = counted().map(|table| table.bytes).sum();
-        assert_eq!(self.tables().size(), Size { rows, bytes }, "the total size of the tables is miscounted");
+        let key_copy_bytes = counted().map(|table| table.key_copy_bytes).sum();
+        assert_eq!(
+            self.tables().size(),
+            Size { rows, bytes, key_copy_bytes },
+            "the total size of the tables is miscounted"
+        );
         assert_eq!(
             self.lease_store().attached_len(),
             attached,

@@ -152,6 +152,8 @@ pub(crate) struct Table {
     pub(crate) past: Option<OldVersions>,
     /// The size of all live keys and encoded rows.
     pub(crate) bytes: u64,
+    /// The sum of [`key_copy_bytes`] over the live rows.
+    pub(crate) key_copy_bytes: u64,
     /// See [`State::derived`](crate::State::derived).
     pub(crate) derived: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
@@ -168,7 +170,19 @@ impl Table {
             History::Kept => Some(OldVersions::default()),
             History::EventsOnly | History::Unversioned => None,
         };
-        Table { id: spec.id, rows: Tree::new(), past, bytes: 0, derived: OnceLock::new() }
+        Table { id: spec.id, rows: Tree::new(), past, bytes: 0, key_copy_bytes: 0, derived: OnceLock::new() }
+    }
+
+    /// Adds a row to the table's sizes.
+    pub(crate) fn count(&mut self, key: &[u8], row: &Row) {
+        self.bytes += weight(key, row);
+        self.key_copy_bytes += key_copy_bytes(key, row);
+    }
+
+    /// Subtracts a row from them.
+    pub(crate) fn uncount(&mut self, key: &[u8], row: &Row) {
+        self.bytes -= weight(key, row);
+        self.key_copy_bytes -= key_copy_bytes(key, row);
     }
 
     /// See [`Tree::flush`].
@@ -198,9 +212,9 @@ impl Table {
             after.insert(Row::build(header, value)).clone()
         });
         let after = after.expect("a put makes its row");
-        self.bytes += weight(key, &after);
+        self.count(key, &after);
         if let Some(before) = &before {
-            self.bytes -= weight(key, before);
+            self.uncount(key, before);
             assert!(before.modified() <= revision, "a row is from revision {}, after {revision}", before.modified());
         }
         if let Some(past) = &mut self.past
@@ -214,7 +228,7 @@ impl Table {
     /// Deletes a row at `revision`, if it is there. The index gets it only if the revision before `is_readable`.
     pub(crate) fn delete(&mut self, key: &[u8], revision: u64, is_readable: bool) -> Option<Row> {
         let before = self.rows.remove(key)?;
-        self.bytes -= weight(key, &before);
+        self.uncount(key, &before);
         match &mut self.past {
             Some(past) if is_readable => past.superseded_by_delete(key, &before, revision),
             Some(past) => past.replaced_at = revision,
@@ -227,4 +241,14 @@ impl Table {
 /// The bytes that a live row counts towards the quota.
 pub(crate) fn weight(key: &[u8], row: &Row) -> u64 {
     (key.len() + row.encoded().len()) as u64
+}
+
+/// The further memory that a long key needs: for a copy in the feed when its row is deleted, and for one in the lease
+/// index. The overhead of a row covers the copies of its first 64 bytes.
+pub(crate) fn key_copy_bytes(key: &[u8], row: &Row) -> u64 {
+    match key.len().checked_sub(64) {
+        None => 0,
+        Some(beyond) if row.lease() == LeaseId::NONE => beyond as u64,
+        Some(beyond) => 2 * beyond as u64,
+    }
 }

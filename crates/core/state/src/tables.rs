@@ -22,6 +22,7 @@ pub(crate) struct Tables {
 pub(crate) struct Size {
     pub(crate) rows: usize,
     pub(crate) bytes: u64,
+    pub(crate) key_copy_bytes: u64,
 }
 
 impl Tables {
@@ -46,12 +47,13 @@ impl Tables {
     #[inline]
     pub(crate) fn change<T>(&mut self, position: usize, change: impl FnOnce(&mut Table) -> T) -> T {
         let table = &mut Arc::make_mut(&mut self.chunks[position / CHUNK_TABLES])[position % CHUNK_TABLES];
-        let before = Size { rows: table.rows.len(), bytes: table.bytes };
+        let before = Size { rows: table.rows.len(), bytes: table.bytes, key_copy_bytes: table.key_copy_bytes };
         let result = change(table);
         table.derived.take();
         if !table.id.is_decision_table() {
             self.size.rows = self.size.rows - before.rows + table.rows.len();
             self.size.bytes = self.size.bytes - before.bytes + table.bytes;
+            self.size.key_copy_bytes = self.size.key_copy_bytes - before.key_copy_bytes + table.key_copy_bytes;
         }
         result
     }

@@ -39,6 +39,8 @@ pub struct Transaction<'a> {
     /// Whether [`Transaction::allow_postponing`] was called.
     may_postpone: bool,
     postponed: bool,
+    /// The rows of all deleted ranges and leases. Together they count towards the threshold.
+    bulk_rows: u64,
     /// The work of this thread when the transaction began.
     began: Work,
     /// The cost and the written bytes at which [`Transaction::is_spent`] becomes true.
@@ -81,6 +83,7 @@ impl<'a> Transaction<'a> {
             postpone_threshold: usize::MAX,
             may_postpone: false,
             postponed: false,
+            bulk_rows: 0,
             began: Work::so_far(),
             budget: (u64::MAX, u64::MAX),
             decision_records: DEFAULT_DECISION_RECORDS,
@@ -114,7 +117,7 @@ impl<'a> Transaction<'a> {
         self.postpone_threshold = rows;
     }
 
-    /// Sets the memory that the history of one [`Transaction::delete_range`] may take. A larger deletion compacts its
+    /// Sets the memory that the history of deleted ranges and leases may take. A deletion beyond it compacts its
     /// protocol's history up to itself. Watchers still get it, and the index of old versions does not grow.
     pub fn set_deletion_room(&mut self, bytes: u64) {
         self.deletion_room = bytes;
@@ -134,7 +137,8 @@ impl<'a> Transaction<'a> {
 
     /// Whether to delete these rows later.
     fn postpones(&mut self, deletion: &Bulk) -> bool {
-        let most = self.postpone_threshold as u64;
+        let most = (self.postpone_threshold as u64).saturating_sub(self.bulk_rows);
+        self.bulk_rows += deletion.rows();
         let postpones = self.may_postpone && deletion.cost(self.state, most) > most;
         self.postponed |= postpones;
         work::write(if postpones { 1 } else { usize::try_from(deletion.rows()).unwrap_or(usize::MAX).max(1) }, 0);
@@ -245,11 +249,7 @@ impl<'a> Transaction<'a> {
             return 1;
         }
         self.open_for(table);
-        if self.state.table(table).past.is_some() && rows as u64 * deletion_bytes(&first) > self.deletion_room {
-            // An earlier deletion of this transaction may have compacted already.
-            let _ = self.compact_tables(table, self.state.revision());
-        }
-
+        self.make_room_to_delete(table, &first, rows);
         self.delta.delete_many(table, &first, rows as u64);
         if !self.postpones(&Bulk::Following { table, first: first.clone(), rows: rows as u64 }) {
             self.state.edit_delete_many(&mut self.pending, table, &first, rows as u64);
@@ -286,7 +286,7 @@ impl<'a> Transaction<'a> {
         if rows == 0 {
             return;
         }
-        self.open_for_rows_of(lease);
+        self.open_to_delete_attached(lease, rows);
         self.delta.delete_attached(lease, rows as u64);
         if !self.postpones(&Bulk::Attached { lease, rows: rows as u64 }) {
             self.state.edit_delete_attached(&mut self.pending, lease, rows as u64);
@@ -299,7 +299,7 @@ impl<'a> Transaction<'a> {
         if self.state.lease(lease).is_none() {
             return false;
         }
-        self.open_for_rows_of(lease);
+        self.open_to_delete_attached(lease, self.state.lease_row_count(lease));
         self.delta.revoke(lease);
         if !self.postpones(&Bulk::Attached { lease, rows: self.state.lease_row_count(lease) as u64 }) {
             self.state.edit_revoke(&mut self.pending, lease);
@@ -389,11 +389,34 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn open_for_rows_of(&mut self, lease: LeaseId) {
-        if self.state.has_versioned_rows(lease) {
-            self.revision();
-        } else {
-            self.open();
+    fn open_to_delete_attached(&mut self, lease: LeaseId, rows: usize) {
+        if !self.state.has_versioned_rows(lease) {
+            return self.open();
+        }
+
+        self.revision();
+        if rows > 1 {
+            let leases = self.state.lease_store();
+            let first = work::uncounted(|| leases.rows(lease).next().map(|(table, key)| (table, Key::from(key))));
+            let (table, first) = first.expect("the lease has rows");
+            self.make_room_to_delete(table, &first, rows);
+        }
+    }
+
+    /// Takes the history of a deletion from the room, and compacts if that is used up.
+    fn make_room_to_delete(&mut self, table: TableId, first: &[u8], rows: usize) {
+        let stored = self.state.table(table);
+        if stored.past.is_none() {
+            return;
+        }
+
+        // The first key may be far shorter than the others.
+        let usual = deletion_bytes(&[]) + 3 * stored.key_copy_bytes / stored.rows.len().max(1) as u64;
+        let left = self.deletion_room.checked_sub(rows as u64 * deletion_bytes(first).max(usual));
+        self.deletion_room = left.unwrap_or(0);
+        if left.is_none() {
+            // An earlier deletion of this transaction may have compacted already.
+            let _ = self.compact_tables(table, self.state.revision());
         }
     }
 

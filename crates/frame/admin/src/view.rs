@@ -168,7 +168,7 @@ fn cleared(member: &Handle, slot: &ProtocolSlot) -> Option<&'static str> {
 fn unfinished_load(name: &str) -> Summary {
     let advice = format!(
         "If `conclave snapshot load` has ended, repeat it. To return to the old data, run `conclave snapshot load FILE --protocol \
-         {name}` with the file of --clear-first."
+         {name} --allow-empty` with the file of --clear-first."
     );
     let problem =
         Problem::critical("load_unfinished", "members on which an unfinished load has cleared the data", &advice);

@@ -162,7 +162,7 @@ impl State {
         self.allocated_bytes += CHANGE_OVERHEAD_BYTES + weight(key, &row);
         self.leases.reattach(LeaseId::NONE, lease, table, key);
         self.tables.change(position, |rows| {
-            rows.bytes += weight(key, &row);
+            rows.count(key, &row);
             rows.rows.insert(key, row);
         });
     }
@@ -175,7 +175,7 @@ impl State {
             if let (Some(past), Some(compacted)) = (&mut rows.past, compacted) {
                 past.hide_all(compacted);
             }
-            rows.rows.remove(key).inspect(|before| rows.bytes -= weight(key, before))
+            rows.rows.remove(key).inspect(|before| rows.uncount(key, before))
         });
         let Some(before) = removed else { return };
         self.hash.subtract_row(KeyHash::new(table, key), &before);

@@ -156,6 +156,16 @@ impl State {
         self.leases.attached_len()
     }
 
+    /// The memory that further copies of long keys take, or will take when their rows are deleted.
+    pub fn key_copy_bytes(&self) -> u64 {
+        self.tables.size().key_copy_bytes
+    }
+
+    /// [`State::key_copy_bytes`] of one table.
+    pub fn table_key_copy_bytes(&self, table: TableId) -> u64 {
+        self.table(table).key_copy_bytes
+    }
+
     /// [`State::bytes`] of one table.
     pub fn table_bytes(&self, table: TableId) -> u64 {
         self.table(table).bytes

@@ -6,7 +6,7 @@ use crate::hash::{KeyHash, RunningHash};
 use crate::history::Restored;
 use crate::lease::LeaseId;
 use crate::row::Row;
-use crate::table::{TableId, weight};
+use crate::table::{TableId, key_copy_bytes, weight};
 use crate::tree::{Loader, OutOfOrder};
 
 /// Collects the rows of one table, in key order.
@@ -15,11 +15,12 @@ pub(crate) struct TableLoader {
     position: usize,
     rows: Loader<Row>,
     bytes: u64,
+    key_copy_bytes: u64,
 }
 
 impl TableLoader {
     pub(crate) fn new(state: &State, table: TableId) -> TableLoader {
-        TableLoader { table, position: state.position(table), rows: Loader::new(), bytes: 0 }
+        TableLoader { table, position: state.position(table), rows: Loader::new(), bytes: 0, key_copy_bytes: 0 }
     }
 
     /// The table's index in the catalog.
@@ -62,6 +63,7 @@ impl State {
     /// Adds a row to the loader, the byte count and the lease index. An error makes the state unusable.
     pub(crate) fn restore_row(&mut self, loader: &mut TableLoader, key: &[u8], row: Row) -> Result<(), OutOfOrder> {
         loader.bytes += weight(key, &row);
+        loader.key_copy_bytes += key_copy_bytes(key, &row);
         let lease = row.lease();
         loader.rows.push(key, row)?;
         self.leases.reattach(LeaseId::NONE, lease, loader.table, key);
@@ -73,6 +75,7 @@ impl State {
         self.tables.change(loader.position, |table| {
             table.rows = loader.rows.finish();
             table.bytes = loader.bytes;
+            table.key_copy_bytes = loader.key_copy_bytes;
         });
     }
 

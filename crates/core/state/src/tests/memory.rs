@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use crate::{Branch, History, HistoryError, LeaseId, State, TableId, TableSpec};
+use crate::{Branch, History, HistoryError, LeaseId, State, TableId, TableSpec, Transaction};
 
 const TABLE: TableId = TableId(0x10);
 const SPECS: [TableSpec; 1] = [TableSpec { id: TABLE, name: "rows", history: History::Kept }];
@@ -44,6 +44,42 @@ fn a_deletion_without_room_indexes_no_row_and_still_reaches_the_watchers() {
             while state.reclaim(100) > 0 {}
             assert_eq!(state.changes_of(TABLE, state.revision()).expect("it is kept").count(), ROWS as usize);
         }
+    }
+}
+
+#[test]
+fn all_deletions_of_a_transaction_share_the_room() {
+    const LEASE: LeaseId = LeaseId(7);
+    let long_key = |number: u8| [number; 1000];
+    let mut before = State::new(&SPECS);
+    let mut transaction = before.begin(1);
+    transaction.grant(LEASE, 1000, 1);
+    transaction.put(TABLE, &[0], b"", LEASE);
+    (1..=100).for_each(|number| transaction.put(TABLE, &long_key(number), b"", LEASE));
+    transaction.finish();
+    assert_eq!(before.key_copy_bytes(), 100 * 2 * (1000 - 64));
+
+    let deletions: [fn(&mut Transaction<'_>); 3] = [
+        |transaction| _ = transaction.revoke(LEASE),
+        |transaction| _ = transaction.delete_range(TABLE, Bound::Unbounded, Bound::Unbounded),
+        |transaction| {
+            (1..=11)
+                .for_each(|tens| _ = transaction.delete_range(TABLE, Bound::Unbounded, Bound::Excluded(&[10 * tens])))
+        },
+    ];
+    for delete in deletions {
+        let mut leader = before.clone();
+        let mut transaction = leader.begin(2);
+        transaction.set_deletion_room(200_000);
+        delete(&mut transaction);
+        let delta = transaction.finish().expect("rows were deleted");
+        assert_eq!((leader.compacted_of(TABLE), leader.key_copy_bytes()), (leader.revision(), 0));
+
+        let mut follower = before.clone();
+        let mut branch = Branch::new(&follower, delta).expect("the delta fits");
+        while !branch.go_on(10) {}
+        assert!(branch.merge(&mut follower).is_ok());
+        assert_eq!(follower.hash(), leader.hash());
     }
 }
 

@@ -6,7 +6,9 @@
 //! Each history has a *floor* that no other takes. Beyond their floors, the histories share the free part of the quota.
 //! That room shrinks when the data grow, so history never costs a write.
 
-use state::{Retained, State};
+use std::collections::BTreeMap;
+
+use state::{Retained, State, TableId};
 
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
@@ -21,11 +23,15 @@ pub(super) struct HistoryBound {
     ages_due: Awake,
     /// The last time at which young history was compacted for lack of room.
     cut_young_at: Option<Awake>,
+    /// The compaction point of each history that has filled the memory, and the time when it first did.
+    filling_since: BTreeMap<TableId, (u64, Awake)>,
 }
 
 impl HistoryBound {
     /// The interval between checks of the history's age.
     const AGES_EVERY: Duration = Duration::from_millis(100);
+    /// The time that watchers get to begin reading a large deletion, unless memory is short.
+    const WATCHERS_TIME: Duration = Duration::from_millis(3000);
 
     /// Compacts each oversized history, and drops revisions that are too old. `voters_bytes` is the size of history
     /// that all voters can hold.
@@ -83,7 +89,8 @@ impl HistoryBound {
             let fills_disk = context.low_space.is_some() && at_point > voters_bytes;
             let fills_memory = at_point > memory_room / 16
                 && at_point + history.bytes() > memory_room
-                && state.compacted_of(table) <= context.committed.revision();
+                && state.compacted_of(table) <= context.committed.revision()
+                && self.has_waited_for_watchers(table, state.compacted_of(table), context);
             let frees_point = (fills_disk || fills_memory) && background.is_empty();
             let revision = revision.max(frees_point.then(|| state.compacted_of(table) + 1));
             due.extend(revision.map(|revision| (table, revision)));
@@ -105,6 +112,14 @@ impl HistoryBound {
     /// Whether young history goes for lack of room. While the cause lasts, that repeats within a sixteenth of its age.
     pub(super) fn is_short(&self, limits: &Limits, awake: Awake) -> bool {
         self.cut_young_at.is_some_and(|at| (awake - at).as_millis() < milliseconds(limits.young_history / 5))
+    }
+
+    fn has_waited_for_watchers(&mut self, table: TableId, point: u64, context: &DecisionContext<'_>) -> bool {
+        let since = self.filling_since.entry(table).or_insert((point, context.awake));
+        if since.0 != point {
+            *since = (point, context.awake);
+        }
+        context.is_memory_short || context.awake >= since.1 + Self::WATCHERS_TIME
     }
 
     fn is_age_check_due(&mut self, context: &DecisionContext<'_>) -> bool {
@@ -140,8 +155,9 @@ fn milliseconds(time: std::time::Duration) -> u64 {
 
 /// The memory that the history of one deletion may take: see [`state::Transaction::set_deletion_room`].
 pub(super) fn deletion_room(context: &DecisionContext<'_>, state: &State) -> u64 {
-    let free = context.spare_bytes(state).saturating_sub(state.history_bytes());
-    free.saturating_add(context.limits.memory_margin_bytes())
+    let limits = context.limits;
+    let room = context.spare_bytes(state).saturating_add(limits.history_floor_bytes.min(limits.history_bytes));
+    room.saturating_sub(state.history_bytes()).saturating_add(limits.memory_margin_bytes())
 }
 
 /// The bytes of a history that stay, however large the data and the other histories are.

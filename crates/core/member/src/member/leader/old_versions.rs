@@ -11,7 +11,7 @@ use state::State;
 use super::background::BackgroundQueue;
 use super::context::DecisionContext;
 use super::decision::Decider;
-use crate::{Protocol, bytes_used};
+use crate::{Protocol, QuotaSource, bytes_used};
 
 /// Below the usual soft quota, so that old versions cause no warning.
 const FILL_PERCENT: u64 = 70;
@@ -51,8 +51,12 @@ fn bound(context: &DecisionContext<'_>, state: &State, protocol: &dyn Protocol) 
     let own_quota = context.limits.quota_bytes_of(protocol.id()).unwrap_or(u64::MAX);
     let floor = FLOOR_BYTES.min(own_quota.min(context.quota.hard_bytes) / FLOORS_PER_QUOTA);
     let beyond_mark = |used: u64, quota: u64| used.saturating_sub(quota / 100 * FILL_PERCENT);
-    let excess = beyond_mark(context.quota.counted_bytes(state), context.quota.hard_bytes)
-        .max(beyond_mark(bytes_used(state, protocol.id(), protocol.tables()), own_quota));
+    // Full memory lowers the quota to the data, often for a moment. Versions then yield only to what is written.
+    let beyond_quota = match context.quota.source {
+        QuotaSource::FullMemory => context.quota.counted_bytes(state).saturating_sub(context.quota.hard_bytes),
+        _ => beyond_mark(context.quota.counted_bytes(state), context.quota.hard_bytes),
+    };
+    let excess = beyond_quota.max(beyond_mark(bytes_used(state, protocol.id(), protocol.tables()), own_quota));
     // Freeing a little more saves the next writes an edit each.
     (excess > 0 && bytes > floor).then(|| (bytes.saturating_sub(excess + floor).max(floor), floor))
 }
