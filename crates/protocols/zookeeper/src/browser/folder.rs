@@ -11,7 +11,7 @@ use super::node_path;
 use super::rights::Rights;
 use crate::prepare::REMOVED_MAX;
 use crate::serve::Shared;
-use crate::tables::{NODES, path};
+use crate::tables::{NODES, Tree, path};
 use crate::wire::{Identity, OpCode, Stat, permission};
 
 /// The nodes and the bytes after which a batch ends.
@@ -71,7 +71,7 @@ pub(super) fn require_delete(rights: &Rights<'_>, path: &str) -> BrowseResult<()
     Ok(())
 }
 
-/// Deletes the nodes that `counted` has below `path`. A node that was created since then stays.
+/// Deletes the nodes that `counted` has below `path`. A node that was created before its batch began stays.
 pub(super) async fn delete_in_batches(
     shared: &Shared,
     caller: &Caller,
@@ -85,14 +85,18 @@ pub(super) async fn delete_in_batches(
     while nodes.peek().is_some() {
         let mut multi = Multi::new();
         let mut batch = 0;
+        let now = shared.handle.view();
         while batch < BATCH_NODES
             && multi.bytes() < bytes_max
             && let Some(node) = nodes.next()
         {
             // The node may be gone by now, as an ephemeral one whose session has ended.
-            multi.result(OpCode::TryRemove).string(&node).int(ANY_VERSION);
+            if created_at(&now.state, &node) == created_at(counted, &node) {
+                multi.result(OpCode::TryRemove).string(&node).int(ANY_VERSION);
+            }
             batch += 1;
         }
+        drop(now);
 
         match send(shared, caller, identities, Kind::DeleteFolder, &multi.finish()).await {
             Ok(()) => deleted += batch,
@@ -109,6 +113,11 @@ pub(super) async fn delete_in_batches(
         }
     }
     Ok(())
+}
+
+fn created_at(state: &State, path: &str) -> Option<i64> {
+    let tree = Tree(state);
+    tree.node(path).map(|node| tree.stat(path, &node).created_zxid)
 }
 
 /// The paths below a node, each before its parent. The key of a child sorts behind that of its parent.
