@@ -9,6 +9,8 @@
 //!
 //! - A command joins while the commands and their expected replies fit an eighth of the connection's share. The recent replies
 //!   give that expectation. A fixed number of commands bounds the case in which it is wrong.
+//! - A burst begins with few commands, and each quick reply makes room for one more. Otherwise slow commands, or the
+//!   bursts of many connections, would time out behind each other.
 //! - The writes share one stream. After a [refusal](Answer::Refused), all commands that are read already are
 //!   [behind it](Place::is_behind_refusal). Once they have their replies, a new stream begins.
 
@@ -16,6 +18,7 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use frontend::BoxFuture;
 use frontend::framed::poll_once;
@@ -28,6 +31,10 @@ use super::{Answer, End};
 const SHARE_PARTS: usize = 8;
 /// The memory of a waiting command beside its words and its reply.
 const SLOT_BYTES: usize = 1024;
+/// The commands that may wait together at the start of a burst, and while replies are slow.
+const LEAST_DEPTH: usize = 32;
+/// The longest time of a quick reply, and of a pause within a burst.
+const QUICK: Duration = Duration::from_millis(250);
 
 /// The progress of a command that has [begun](super::Service::begin).
 pub enum Stage<'a> {
@@ -79,6 +86,9 @@ pub(super) struct Pipeline<'a> {
     member: Handle,
     slots: VecDeque<Slot<'a>>,
     slots_max: usize,
+    /// The commands that may wait together now.
+    depth: usize,
+    last_reply: Instant,
     /// The memory of the commands and of their expected replies.
     bytes: usize,
     expected_reply_bytes: usize,
@@ -94,6 +104,8 @@ impl<'a> Pipeline<'a> {
             member: member.clone(),
             slots: VecDeque::new(),
             slots_max,
+            depth: LEAST_DEPTH,
+            last_reply: Instant::now(),
             bytes: 0,
             expected_reply_bytes: member.share().limit() / SHARE_PARTS / SHARE_PARTS,
             stream: member.stream(),
@@ -121,7 +133,7 @@ impl<'a> Pipeline<'a> {
         if !is_first {
             let share = self.member.share();
             let bytes = charge.bytes() + SLOT_BYTES + self.expected_reply_bytes;
-            if self.slots.len() >= self.slots_max || self.bytes + bytes > share.limit() / SHARE_PARTS {
+            if self.slots.len() >= self.depth.min(self.slots_max) || self.bytes + bytes > share.limit() / SHARE_PARTS {
                 return None;
             }
             *charge = share.try_reserve(bytes).ok()?;
@@ -132,7 +144,12 @@ impl<'a> Pipeline<'a> {
     pub(super) fn push(&mut self, stage: Stage<'a>, charge: Charge) {
         self.is_used |= !matches!(stage, Stage::Answered(_));
         self.bytes += charge.bytes();
-        self.slots.push_back(Slot { stage, began: Instant::now(), bytes: charge.bytes(), charge });
+
+        let began = Instant::now();
+        if self.is_empty() && began - self.last_reply > QUICK {
+            self.depth = LEAST_DEPTH;
+        }
+        self.slots.push_back(Slot { stage, began, bytes: charge.bytes(), charge });
     }
 
     /// Takes the answer to the oldest command. It never resolves without a command. Nothing is lost if the future is dropped.
@@ -161,6 +178,10 @@ impl<'a> Pipeline<'a> {
             Stage::Answered(answer) => std::mem::replace(answer, Answer::Close),
             Stage::Waiting(_) => unreachable!("`poll_early` has ended that stage"),
         };
+
+        self.last_reply = Instant::now();
+        let depth = if self.last_reply - first.began > QUICK { self.depth - 1 } else { self.depth + 1 };
+        self.depth = depth.min(self.slots_max).max(LEAST_DEPTH);
 
         self.bytes -= first.bytes;
         self.slots.pop_front();

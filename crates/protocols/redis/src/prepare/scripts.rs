@@ -15,6 +15,8 @@ use crate::tables::{BYTES_PER_WORK, SCRIPT_ORDER, SCRIPTS};
 
 /// The most scripts that a new one evicts. With two, the cache shrinks after its limit was lowered.
 const EVICTED_AT_ONCE: usize = 2;
+/// The most of its `KEYS` whose deadlines a script checks before it runs.
+const KEYS_CHECKED_FIRST: usize = 16;
 
 /// The commands of one run of a script.
 struct Calls<'w, 'a, 'state> {
@@ -87,6 +89,11 @@ fn keys_and_values(arguments: &[Bytes]) -> Outcome<(&[Bytes], &[Bytes])> {
 
 fn run(writer: &mut Writer<'_, '_>, source: &[u8], arguments: &[Bytes], is_read_only: bool) -> Outcome {
     let (keys, values) = keys_and_values(arguments)?;
+    // A long script goes to the background, which has no deadlines. So its overdue keys must end before that.
+    for key in keys.iter().take(KEYS_CHECKED_FIRST) {
+        writer.reader().row(key)?;
+    }
+
     let limits = writer.limits;
     let database = writer.database;
     let mut calls = Calls { writer, is_read_only, resumed: Work::so_far(), own_work: 0, deferred: None };

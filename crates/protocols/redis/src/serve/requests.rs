@@ -192,9 +192,9 @@ fn failed(failure: &Failure) -> Answer {
     match failure {
         Failure::Unknown(_) => Answer::Close,
         // The leader has refused the request in its turn, and decides the later ones.
-        Failure::NotApplied(Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::Panicked) => {
-            refusal(failure).into()
-        }
+        Failure::NotApplied(
+            Reason::OverQuota { .. } | Reason::NoSpace { .. } | Reason::ChangesTooMuch { .. } | Reason::Panicked,
+        ) => refusal(failure).into(),
         Failure::NotApplied(_) => Answer::Refused(refusal(failure)),
     }
 }

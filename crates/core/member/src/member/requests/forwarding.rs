@@ -340,7 +340,8 @@ impl Forwarder {
                 self.give_up(&pending, &Failure::NotApplied(Reason::UnknownProtocol(protocol)));
             }
             LeaderResponse::Declined(Decline::TooLarge { bytes, limit }) => {
-                self.give_up(&pending, &failure(Reason::ChangesTooMuch { bytes, limit }));
+                self.failed += 1;
+                self.complete(0, applied, &pending, Err(failure(Reason::ChangesTooMuch { bytes, limit })));
             }
             LeaderResponse::Declined(Decline::StreamBroken) => {
                 self.give_up(&pending, &Failure::NotApplied(Reason::StreamBroken));
