@@ -54,7 +54,6 @@ pub(super) fn keys(trial: &Trial) -> anyhow::Result<()> {
         run.block_on(fill_named(&trial.member.etcd, Fill { keys: size, value: VALUE_BYTES }, PUTS, job))
     })?;
     let mut client = connect(trial)?;
-    let mut lean = connect_lean(trial)?;
     let filled = put(trial, &mut client, "/versions")?;
     for _ in 1..size / 10 {
         put(trial, &mut client, "/versions")?;
@@ -66,6 +65,7 @@ pub(super) fn keys(trial: &Trial) -> anyhow::Result<()> {
     trial.repeat("page", OtherData, |_| get("/jobs/", prefix().with_limit(100)));
     trial.repeat("count", OtherData, |_| get("/jobs/", prefix().with_count_only()));
     trial.repeat("old-get", OtherData, |_| get("/versions", GetOptions::new().with_revision(filled)));
+    let mut lean = connect_lean(trial)?;
     trial.repeat("range", Work, |_| {
         let all = pb::RangeRequest { key: "/jobs/".into(), range_end: end_of("/jobs/"), ..Default::default() };
         run.block_on(lean.call(RANGE, &all)).map(drop)
