@@ -162,16 +162,13 @@ pub(super) fn get(call: &Call) -> Reply {
 
 /// A page of the names in one group.
 pub(super) async fn list(call: &Call) -> Reply {
-    let namespace = input::namespace(call).to_owned();
-    let group = call.parameters.or("groupName", "DEFAULT_GROUP").to_owned();
+    let namespace = input::namespace(call);
+    let group = call.parameters.or("groupName", "DEFAULT_GROUP");
     let paging = call.parameters.paging(20)?;
-    let page = scan(call, move |shared, caller| {
-        let services = naming::services(shared, caller, &namespace, Some(&group))?;
-        Ok(paging.cut(services.into_iter().map(|(name, _)| name.name)))
-    })
-    .await?;
+    let (count, names) =
+        naming::service_page(&call.shared, &call.caller, namespace, group, paging.offset(), paging.size).await?;
     let names_key = if call.version == Version::V1 { "doms" } else { "services" };
-    Ok(call.data(&json!({"count": page.total_count, names_key: page.page_items})))
+    Ok(call.data(&json!({"count": count, names_key: names})))
 }
 
 /// The names that contain `expr`, by namespace. Only an administrator searches all namespaces.
