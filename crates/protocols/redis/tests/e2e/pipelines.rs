@@ -136,6 +136,15 @@ async fn a_full_quota_stops_no_later_command() {
 }
 
 #[tokio::test]
+async fn a_change_that_is_too_large_stops_no_later_command() {
+    let [member] = Member::ensemble(&[], Limits { change_bytes: 1 << 20, ..patient_limits() }).await;
+    let mut client = member.client().await;
+    client.ask(&["SET", "b0", &"x".repeat(200_000)]).await;
+    let renames = r#"EVAL "for i = 1, 8 do redis.call('rename', 'b' .. (i - 1), 'b' .. i) end" 0"#;
+    client.check_pipeline(&[("INCR a", "1"), (renames, "-ERR not applied*"), ("INCR a", "2"), ("INCR a", "3")]).await;
+}
+
+#[tokio::test]
 async fn a_pipeline_of_large_replies_stays_within_its_share_until_the_client_reads() {
     const COMMANDS: usize = 300;
     let [member] = Member::ensemble(&[], Limits { client_memory_bytes: 64 << 20, ..patient_limits() }).await;

@@ -44,6 +44,17 @@ async fn no_command_finds_a_key_after_its_ttl() {
 }
 
 #[tokio::test]
+async fn a_long_script_finds_none_of_its_keys_after_their_ttl() {
+    const LONG: &str = "local x = 0 for i = 1, 400000 do x = x + 1 end return redis.call('exists', KEYS[1])";
+    let member = Member::alone(&[]).await;
+    let mut client = member.client().await;
+    client.check(&[("SET a 5 PX 20", "OK")]).await;
+    // The test is about this time itself.
+    sleep(Duration::from_millis(21)).await;
+    assert_eq!(client.ask(&["EVAL", LONG, "1", "a"]).await.as_integer(), Some(0));
+}
+
+#[tokio::test]
 async fn a_ttl_beyond_the_range_of_the_leaders_clock_is_reported_in_full() {
     let member = Member::alone(&[]).await;
     member.client().await.check(&[("SET a 1 EX 99999999999", "OK"), ("TTL a", "99999999*")]).await;
