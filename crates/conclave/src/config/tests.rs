@@ -289,7 +289,7 @@ fn every_default_is_accepted_by_its_own_key() {
     for key in Configuration::keys().iter().filter(|key| key.presence == settings::Presence::Default) {
         let shown = default.show(key.name);
         // What stands for no value at all is no value.
-        if ["none", "two ticks", "twenty ticks", "no limit", "that of 16 addresses"].contains(&&*shown) {
+        if ["none", "two ticks", "twenty ticks", "no limit"].contains(&&*shown) || shown.starts_with("that of ") {
             continue;
         }
         let mut read = Configuration::default();

@@ -150,7 +150,7 @@ mod tests {
         assert_eq!(judged(767 * MIB), Some(Finding::error(Check::Room, error)));
         let warning = judged(768 * MIB).unwrap();
         assert_eq!(warning.severity, super::super::Severity::Warning);
-        assert!(warning.message.contains("the log need 9.5 GiB"), "{}", warning.message);
+        assert!(warning.message.contains("the log need 7.3 GiB"), "{}", warning.message);
         assert_eq!(judged(need.disk_bytes), None);
     }
 

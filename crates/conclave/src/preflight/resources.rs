@@ -36,7 +36,7 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
 
 /// Without `limits.memory_bytes`, the member fits itself to its container or machine.
 fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configuration) -> Option<Finding> {
-    let stated = configuration.limits.memory_bytes?;
+    let Some(stated) = configuration.limits.memory_bytes else { return judge_quota(configuration) };
     let too_little = |bytes: &u64| !container::has_room(*bytes, stated);
     let least = if let Some(limit) = limit.filter(too_little) {
         format!("its container (cgroup) allows {}", size(limit))
@@ -44,6 +44,17 @@ fn judge_memory(free: Option<u64>, limit: Option<u64>, configuration: &Configura
         format!("{} of memory are free", size(free.filter(too_little)?))
     };
     let message = format!("limits.memory_bytes is {}, but {least}: add memory, or lower that key", size(stated));
+    Some(Finding::warning(Check::Memory, message))
+}
+
+fn judge_quota(configuration: &Configuration) -> Option<Finding> {
+    let limits = configuration.adaptive_limits();
+    let memory = limits.memory_bytes.filter(|memory| limits.is_quota_stated && limits.quota_hard_bytes > *memory)?;
+    let message = format!(
+        "quota.hard_bytes is {}, but the member has only {} of memory: add memory, or remove that key",
+        size(limits.quota_hard_bytes),
+        size(memory)
+    );
     Some(Finding::warning(Check::Memory, message))
 }
 

@@ -63,8 +63,9 @@ fn all_deletions_of_a_transaction_share_the_room() {
         |transaction| _ = transaction.revoke(LEASE),
         |transaction| _ = transaction.delete_range(TABLE, Bound::Unbounded, Bound::Unbounded),
         |transaction| {
-            (1..=11)
-                .for_each(|tens| _ = transaction.delete_range(TABLE, Bound::Unbounded, Bound::Excluded(&[10 * tens])))
+            for tens in 1..=11 {
+                transaction.delete_range(TABLE, Bound::Unbounded, Bound::Excluded(&[10 * tens]));
+            }
         },
     ];
     for delete in deletions {

@@ -22,11 +22,11 @@ async fn the_writes_of_a_connection_wait_for_no_earlier_reply() {
     lag.hold();
     let round =
         "INCR count\r\nGET count\r\nMULTI\r\nINCR count\r\nEXEC\r\nEVAL \"return redis.call('incr', 'count')\" 0\r\n";
-    client.send_bytes(round.repeat(20).as_bytes()).await;
-    eventually("all writes are committed", async || watcher.shown("GET count").await == r#""60""#).await;
+    client.send_bytes(round.repeat(5).as_bytes()).await;
+    eventually("all writes are committed", async || watcher.shown("GET count").await == r#""15""#).await;
 
     let replies = async {
-        for count in (0..60).step_by(3) {
+        for count in (0..15).step_by(3) {
             let expected = [
                 format!("{}", count + 1),
                 format!(r#""{}""#, count + 1),

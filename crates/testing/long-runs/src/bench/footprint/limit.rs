@@ -310,8 +310,18 @@ impl Cluster {
         let [backup, saved] =
             ["own-backup", "saved-first"].map(|name| self.ensemble.data().join(name).display().to_string());
         snapshot_command(&["save", &backup, "--admin", &leader.admin])?;
-        let load =
-            ["load", &backup, "--protocol", &protocol, "--replace", "--clear-first", &saved, "--admin", &leader.admin];
+        let load = [
+            "load",
+            &backup,
+            "--protocol",
+            &protocol,
+            "--replace",
+            "--yes",
+            "--clear-first",
+            &saved,
+            "--admin",
+            &leader.admin,
+        ];
         snapshot_command(&load)
     }
 

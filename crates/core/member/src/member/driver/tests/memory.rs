@@ -163,6 +163,8 @@ fn a_member_that_reads_a_snapshot_serves_no_client_but_forms_a_quorum() {
     );
 
     ensemble.step(late, Event::SnapshotReceived { meta, state: Box::new(state) });
+    // The refusal has broken the stream.
+    ensemble.step(late, Event::Forget { stream: super::STREAM });
     ensemble.done(late, &Ask::Put(b"b", 10));
     let [own, leading] = [late, leader].map(|id| ensemble.seat(id).member.status());
     assert_eq!((own.hash_at, own.counters.healed), (leading.hash_at, 0));
