@@ -174,7 +174,8 @@ fn derived_defaults() -> String {
     });
     let row = |key| format!("| `{key}` | {} |\n", sized.each_ref().map(|one| one.show(key)).join(" | "));
     format!(
-        "\n## Defaults that follow from the memory\n\n[Sizing](sizing.md) has the rules. The quota is that of a cluster with one protocol.\n\n{}|---|---|---|---|---|\n{}",
+        "\n## Defaults that follow from the memory\n\n[Sizing](sizing.md) has the rules. \
+         The quota is that of a cluster with one protocol.\n\n{}|---|---|---|---|---|\n{}",
         row("limits.memory_bytes"),
         sized[0].derived_keys().into_iter().map(row).collect::<String>()
     )

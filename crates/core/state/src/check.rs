@@ -22,7 +22,8 @@ impl State {
     fn check_rows(&self) {
         let mut attached = 0;
         for (spec, table) in self.specs().iter().zip(self.tables().iter()) {
-            let (mut bytes, mut copies) = (0, 0);
+            let mut bytes = 0;
+            let mut copies = 0;
             let mut rows = table.rows.iter();
             while let Some((key, row)) = rows.next() {
                 bytes += weight(key, row);
