@@ -12,7 +12,7 @@
 use crate::Limits;
 
 /// The code that runs, and the kernel's memory for the process. The measurement includes neither.
-const UNMEASURED_BYTES: u64 = 16 << 20;
+const UNMEASURED_BYTES: u64 = 24 << 20;
 
 /// The marks are counted in this many parts of the memory.
 const PARTS: u64 = 32;
