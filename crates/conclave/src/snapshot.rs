@@ -189,7 +189,7 @@ pub(crate) fn complete(file: &Path, backup: &mut Backup, name: &str) -> anyhow::
     finished.with_context(|| format!("cannot read the data of {name} in {}", pipe::shown(file)))
 }
 
-/// What is known of a backup that was checked block by block.
+/// The facts about a backup that was checked block by block.
 struct Checked {
     taken_at: (u64, u64),
     outline: Outline,

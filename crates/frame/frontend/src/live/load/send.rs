@@ -37,7 +37,7 @@ pub struct Source<'a> {
     pub tables: &'a [TableSpec],
 }
 
-/// What a load may do to the present data.
+/// The changes that a load may make to the present data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mode {
     /// It may replace data of clients.
