@@ -50,8 +50,12 @@ pub async fn start(
     protocols: Vec<Arc<dyn Protocol>>,
     backup: Option<BackupOptions>,
 ) -> Result<Running, StartError> {
-    let Some(backup) = backup else { return node::start(options, protocols).await };
+    let Some(mut backup) = backup else { return node::start(options, protocols).await };
     options.limits.bootstrap_checks_backup = backup.checked_before_bootstrap.is_some();
+    // An object is in memory several times, and no budget counts it.
+    let affordable = usize::try_from(options.limits.memory_margin_bytes() / 8).unwrap_or(usize::MAX);
+    backup.object_bytes = backup.object_bytes.min(affordable.max(1 << 20));
+
     let (queue, entries) = node::applied_queue();
     let own = options.clone().numbered().id;
     let mut running = node::start_with(options, protocols, Some(queue)).await?;

@@ -14,6 +14,8 @@ pub struct BackupOptions {
     pub checked_before_bootstrap: Option<Place>,
     /// How often newly committed entries are uploaded.
     pub flush_interval: Duration,
+    /// Pending entries of this total size are uploaded before the flush interval ends.
+    pub object_bytes: usize,
     /// A flush that takes longer is reported as a failure, until it ends.
     pub stall_timeout: Duration,
     /// How often a snapshot of the whole state is uploaded.
@@ -30,6 +32,7 @@ impl Default for BackupOptions {
             place: Place::folder(Path::new("")),
             checked_before_bootstrap: None,
             flush_interval: Duration::from_secs(5),
+            object_bytes: 4 << 20,
             stall_timeout: Duration::from_secs(60),
             snapshot_interval: Duration::from_secs(86_400),
             keep: Duration::from_secs(7 * 86_400),

@@ -19,11 +19,11 @@ use raft::NodeId;
 use tracing::{info, warn};
 
 use super::outline::Outline;
-use super::writer::{ArchiveWriter, FullCopy};
+use super::writer::{ArchiveWriter, FullCopy, Position};
 use super::{Object, ObjectStore, RestorePoint, UNPOISONED, expiry, guard};
 use crate::BackupOptions;
 use member::Archived;
-use node::{AppliedEntries, Handle, View, lower_priority};
+use node::{AppliedEntries, Handle, lower_priority};
 
 /// The longest backoff after a failed full copy.
 const BACKOFF_MAX: Duration = Duration::from_secs(600);
@@ -224,10 +224,12 @@ fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
         uploader.is_failing = true;
         return;
     }
+    let published = Position::of(&view);
+    drop(view);
 
-    uploader.detect_skipped_entries(&view);
+    uploader.detect_skipped_entries(published);
     uploader.observe();
-    let result = uploader.put_entries(&view);
+    let result = uploader.put_entries(published);
     let was_failing = uploader.is_failing;
     uploader.is_failing = result.is_err();
     uploader.report();
@@ -235,7 +237,8 @@ fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
         uploader.store = None;
         return uploader.fail(&failure);
     }
-    if !uploader.writer.is_copy_due(&view) {
+
+    if !uploader.writer.is_copy_due(published) {
         if was_failing && uploader.writer.is_restorable() {
             // An idle cluster has no entries to upload. This empty report clears the failure from its status.
             uploader.member.archived(Archived::Entries { last: uploader.writer.saved(), bytes: 0 });
@@ -244,14 +247,24 @@ fn bring_up_to_date(shared: &Arc<Mutex<Uploader>>) {
             uploader.recover();
         }
     } else if Instant::now() >= uploader.next_copy_at {
-        let copy = uploader.writer.begin_copy(&view);
-        let object = copy.object;
-        let shared = Arc::clone(shared);
-        let options = uploader.options.clone();
-        let copy = copy.piped(&uploader.member, &view);
-        if let Err(error) = copy.and_then(|copy| spawn("backup-copy", move || put_copy(&shared, &options, copy))) {
-            uploader.finish_copy(object, &Err(error));
-        }
+        start_copy(shared, &mut uploader);
+    }
+}
+
+/// Starts the thread that uploads a full copy. A member that has dropped its state tries again at a later flush.
+fn start_copy(shared: &Arc<Mutex<Uploader>>, uploader: &mut Uploader) {
+    let view = uploader.member.view();
+    if view.is_dropped() {
+        return;
+    }
+
+    let copy = uploader.writer.begin_copy(&view);
+    let object = copy.object;
+    let shared = Arc::clone(shared);
+    let options = uploader.options.clone();
+    let copy = copy.piped(&uploader.member, &view);
+    if let Err(error) = copy.and_then(|copy| spawn("backup-copy", move || put_copy(&shared, &options, copy))) {
+        uploader.finish_copy(object, &Err(error));
     }
 }
 
@@ -291,7 +304,7 @@ impl Uploader {
         !self.is_failing && (self.writer.is_full() || needs_copy)
     }
 
-    fn put_entries(&mut self, view: &View) -> io::Result<()> {
+    fn put_entries(&mut self, published: Position) -> io::Result<()> {
         let is_displaced = self.writer.is_displaced()?;
         if is_displaced {
             self.store = None;
@@ -306,7 +319,7 @@ impl Uploader {
             self.writer.start_over();
         }
 
-        self.writer.put_entries(&mut **store, view)?;
+        self.writer.put_entries(&mut **store, published)?;
         if self.verified.elapsed() >= VERIFY_EVERY && !self.is_deleting {
             self.verified = Instant::now();
             self.writer.verify(&mut **store)?;
@@ -315,9 +328,9 @@ impl Uploader {
     }
 
     /// Requests a full copy if applied entries have not arrived for [`OVERDUE`].
-    fn detect_skipped_entries(&mut self, view: &View) {
+    fn detect_skipped_entries(&mut self, published: Position) {
         let taken = self.writer.taken();
-        if view.index <= taken.max(self.writer.saved()) || self.writer.is_full() {
+        if published.index <= taken.max(self.writer.saved()) || self.writer.is_full() {
             self.stalled_at = None;
         } else if let Some((_, since)) = self.stalled_at.filter(|(last, _)| *last == taken) {
             if since.elapsed() >= OVERDUE {

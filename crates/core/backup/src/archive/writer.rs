@@ -21,11 +21,6 @@ use crate::backup_file::backup_pieces;
 use member::Archived;
 use node::{AppliedEntry as Applied, Batch, Handle, View};
 
-/// Pending entries of this total size are uploaded before the flush interval ends.
-const OBJECT_BYTES: usize = 4 << 20;
-/// The limit of pending bytes. Further entries are dropped, and a full copy replaces them.
-const WAITING_BYTES_MAX: usize = 2 * OBJECT_BYTES;
-
 /// Decides which objects to write to one member's archive.
 pub(super) struct ArchiveWriter {
     own: NodeId,
@@ -54,6 +49,25 @@ pub(super) struct ArchiveWriter {
     /// The last upload of `newest` failed, and that failure is logged.
     is_newest_refused: bool,
     reports: Vec<Archived>,
+}
+
+/// The position of the member's published state. An upload must not hold the state itself: while the store is slow, it
+/// would keep every row that writes replace.
+#[derive(Clone, Copy)]
+pub(super) struct Position {
+    ensemble: u64,
+    pub(super) index: u64,
+    time_milliseconds: u64,
+}
+
+impl Position {
+    pub(super) fn of(view: &View) -> Position {
+        Position {
+            ensemble: view.members.ensemble_id,
+            index: view.index,
+            time_milliseconds: view.state.time_milliseconds(),
+        }
+    }
 }
 
 /// A snapshot that is ready for upload, on any thread.
@@ -148,7 +162,7 @@ impl ArchiveWriter {
 
     /// Whether the pending entries fill an object.
     pub(super) fn is_full(&self) -> bool {
-        self.waiting_bytes >= OBJECT_BYTES
+        self.waiting_bytes >= self.options.object_bytes
     }
 
     /// Takes the reports of the uploads since the last call.
@@ -156,7 +170,8 @@ impl ArchiveWriter {
         std::mem::take(&mut self.reports)
     }
 
-    /// Accepts the next entry. Drops it if it follows a gap, or if the pending bytes are at their limit.
+    /// Accepts the next entry. Drops it if it follows a gap, or if the pending entries fill two objects. A full copy
+    /// then replaces it.
     pub(super) fn take(&mut self, (index, entry): Applied) {
         if index <= self.taken {
             return;
@@ -169,7 +184,7 @@ impl ArchiveWriter {
         }
         self.taken = index;
         self.expects_no_entries = false;
-        if !follows || self.has_gap || self.waiting_bytes >= WAITING_BYTES_MAX {
+        if !follows || self.has_gap || self.waiting_bytes >= 2 * self.options.object_bytes {
             self.has_gap = true;
             return;
         }
@@ -180,19 +195,18 @@ impl ArchiveWriter {
         self.waiting.push(entry);
     }
 
-    /// Uploads the pending entries as one object. `view` is the member's published state, and must include every
-    /// accepted entry.
+    /// Uploads the pending entries as one object. `published` must include every accepted entry.
     ///
     /// # Errors
     /// The store fails.
-    pub(super) fn put_entries(&mut self, store: &mut dyn ObjectStore, view: &View) -> io::Result<()> {
-        if !self.has_begun(view) {
+    pub(super) fn put_entries(&mut self, store: &mut dyn ObjectStore, published: Position) -> io::Result<()> {
+        if !self.has_begun(published) {
             return Ok(());
         }
-        let ensemble = view.members.ensemble_id;
+        let ensemble = published.ensemble;
         if self.progress.as_ref().is_none_or(|progress| progress.ensemble != ensemble) {
             self.progress = self.read_progress(store, ensemble)?;
-            self.reconcile_waiting(view);
+            self.reconcile_waiting(published);
         }
         if let Some(progress) = self.progress.as_mut().filter(|_| !self.waiting.is_empty()) {
             let first = self.first;
@@ -203,7 +217,7 @@ impl ArchiveWriter {
             progress.reached = last;
             if progress.newest_snapshot == 0 {
                 // The snapshot interval starts with the first change.
-                progress.newest_snapshot = view.state.time_milliseconds();
+                progress.newest_snapshot = published.time_milliseconds;
             }
             if progress.is_restorable {
                 self.saved = self.saved.max(last);
@@ -213,7 +227,7 @@ impl ArchiveWriter {
             self.newest.add(object);
             self.is_newest_due = true;
         }
-        self.put_newest(store, view);
+        self.put_newest(store, published);
         Ok(())
     }
 
@@ -252,16 +266,16 @@ impl ArchiveWriter {
     }
 
     /// Whether there is data to back up. Object names need the ensemble's ID, which one of the first entries sets.
-    fn has_begun(&self, view: &View) -> bool {
-        view.members.ensemble_id != 0 && (self.taken != 0 || self.expects_no_entries)
+    fn has_begun(&self, published: Position) -> bool {
+        published.ensemble != 0 && (self.taken != 0 || self.expects_no_entries)
     }
 
     /// Writes the object `newest`. A failure is only logged, because some buckets refuse to overwrite an object.
-    fn put_newest(&mut self, store: &mut dyn ObjectStore, view: &View) {
+    fn put_newest(&mut self, store: &mut dyn ObjectStore, published: Position) {
         if !std::mem::take(&mut self.is_newest_due) {
             return;
         }
-        self.newest.time_milliseconds = view.state.time_milliseconds();
+        self.newest.time_milliseconds = published.time_milliseconds;
         let refusal = store.put(NEWEST, &mut std::iter::once(Ok(self.newest.encode()))).err();
         if let Some(error) = refusal.as_ref().filter(|_| !self.is_newest_refused) {
             warn!(
@@ -305,7 +319,7 @@ impl ArchiveWriter {
     }
 
     /// Drops the pending entries that the archive already has, or all of them if they follow a gap.
-    fn reconcile_waiting(&mut self, view: &View) {
+    fn reconcile_waiting(&mut self, published: Position) {
         let Some(reached) = self.progress.as_ref().map(|progress| progress.reached) else { return };
         let stored = usize::try_from((reached + 1).saturating_sub(self.first)).unwrap_or(usize::MAX);
         let is_gap = !self.waiting.is_empty() && self.first > reached + 1;
@@ -315,8 +329,8 @@ impl ArchiveWriter {
             self.waiting_bytes -= self.waiting.drain(..stored).map(|entry| entry.weight()).sum::<usize>();
             self.first += stored as u64;
         }
-        // The view includes all dropped entries. If the archive reaches the view, there is no gap.
-        self.has_gap = (self.has_gap || is_gap) && view.index > reached;
+        // The published state includes all dropped entries. If the archive reaches it, there is no gap.
+        self.has_gap = (self.has_gap || is_gap) && published.index > reached;
         self.taken = self.taken.max(reached);
     }
 
@@ -327,18 +341,18 @@ impl ArchiveWriter {
 
     /// Whether a full copy is due: the archive is empty or has a gap, the interval has passed, or the keys have
     /// changed.
-    pub(super) fn is_copy_due(&self, view: &View) -> bool {
-        if !self.has_begun(view) || self.is_copying {
+    pub(super) fn is_copy_due(&self, published: Position) -> bool {
+        if !self.has_begun(published) || self.is_copying {
             return false;
         }
         let Some(progress) = self.progress.as_ref().filter(|_| !self.has_gap) else { return true };
         let interval = u64::try_from(self.options.snapshot_interval.as_millis()).unwrap_or(u64::MAX);
         // The difference is absolute. Otherwise a copy with a time in the future would block all copies until that
         // time.
-        let passed = view.state.time_milliseconds().abs_diff(progress.newest_snapshot);
+        let passed = published.time_milliseconds.abs_diff(progress.newest_snapshot);
         let is_due = progress.newest_snapshot != 0 && passed >= interval;
-        ((is_due || self.has_other_keys) && view.index >= self.saved)
-            || (self.expects_no_entries && view.index > self.saved)
+        ((is_due || self.has_other_keys) && published.index >= self.saved)
+            || (self.expects_no_entries && published.index > self.saved)
     }
 
     /// Begins a full copy of `view`. Call it after [`put_entries`](ArchiveWriter::put_entries).

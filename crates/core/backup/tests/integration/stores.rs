@@ -171,6 +171,26 @@ async fn a_store_that_hangs_is_a_failure_until_it_answers() {
     running.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_that_hangs_keeps_no_old_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::default();
+    let running = leading(&options(folder.path()), store.options()).await;
+    let handle = running.handle();
+    put(&handle, 1).await;
+    wait_for_backup(&handle).await;
+
+    store.hang(Some(".entries"));
+    put(&handle, 2).await;
+    let uploaded = Arc::downgrade(&handle.view());
+    eventually("a put that hangs", async || store.lock().hanging > 0).await;
+    put(&handle, 2).await;
+    eventually("the release of the old state", async || uploaded.strong_count() == 0).await;
+
+    store.hang(None);
+    running.stop().await;
+}
+
 /// Lets the path `link` lead to another folder, as a mount does.
 fn mount(folder: &Path, link: &Path) {
     let next = link.with_extension("next");

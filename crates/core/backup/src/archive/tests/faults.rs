@@ -7,7 +7,7 @@ use std::time::Duration;
 use log::Operation;
 use log::memory::MemoryStorage;
 
-use super::super::writer::{ArchiveWriter, FullCopy};
+use super::super::writer::{ArchiveWriter, FullCopy, Position};
 use super::*;
 use crate::BackupOptions;
 use member::{Archived, Random};
@@ -138,8 +138,8 @@ impl Simulation {
             Some(store) => store,
             closed => closed.insert(FolderStore::over(self.folder.clone())?),
         };
-        self.writer.put_entries(store, &view)?;
-        if self.writer.is_copy_due(&view) {
+        self.writer.put_entries(store, Position::of(&view))?;
+        if self.writer.is_copy_due(Position::of(&view)) {
             self.copy = Some(self.writer.begin_copy(&view));
         }
         // One full copy in three stays pending, so that later entries overtake it.
@@ -325,16 +325,16 @@ fn a_snapshot_ahead_of_the_uploaded_entries_causes_no_gap() {
     let entries = entries(40);
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
-    writer.put_entries(&mut store, &first).expect("the in-memory store never fails");
+    writer.put_entries(&mut store, Position::of(&first)).expect("the in-memory store never fails");
     put_snapshot(&mut writer, &mut store, &first).expect("the in-memory store never fails");
     // Under load, a snapshot becomes due before the writer has received all entries that it covers.
     take(&mut writer, &entries, 2..=10);
     let ahead = view(&entries[29].1, 30);
-    writer.put_entries(&mut store, &ahead).expect("the in-memory store never fails");
-    assert!(writer.is_copy_due(&ahead), "the interval has passed");
+    writer.put_entries(&mut store, Position::of(&ahead)).expect("the in-memory store never fails");
+    assert!(writer.is_copy_due(Position::of(&ahead)), "the interval has passed");
     put_snapshot(&mut writer, &mut store, &ahead).expect("the in-memory store never fails");
     take(&mut writer, &entries, 11..=40);
-    writer.put_entries(&mut store, &view(&entries[39].1, 40)).expect("the in-memory store never fails");
+    writer.put_entries(&mut store, Position::of(&view(&entries[39].1, 40))).expect("the in-memory store never fails");
     for (_, state) in &entries {
         let revision = state.revision();
         let time = state.time_milliseconds();
@@ -353,18 +353,18 @@ fn entries_stay_pending_while_the_store_is_full() {
     let entries = entries(20);
     take(&mut writer, &entries, 1..=1);
     let first = view(&entries[0].1, 1);
-    writer.put_entries(&mut store, &first).expect("there is room");
+    writer.put_entries(&mut store, Position::of(&first)).expect("there is room");
     put_snapshot(&mut writer, &mut store, &first).expect("there is room");
     folder.set_capacity(Some(0));
     for number in 2..=20 {
         take(&mut writer, &entries, number..=number);
         let now = view(&entries[usize::try_from(number - 1).expect("it is small")].1, number);
-        writer.put_entries(&mut store, &now).expect_err("there is no room");
-        assert!(!writer.is_copy_due(&now), "nothing is missing");
+        writer.put_entries(&mut store, Position::of(&now)).expect_err("there is no room");
+        assert!(!writer.is_copy_due(Position::of(&now)), "nothing is missing");
         assert_eq!(folder.names().len(), 1, "nothing is left of the attempt");
     }
     folder.set_capacity(None);
-    writer.put_entries(&mut store, &view(&entries[19].1, 20)).expect("there is room again");
+    writer.put_entries(&mut store, Position::of(&view(&entries[19].1, 20))).expect("there is room again");
     let content = |name: String| (name.clone(), folder.content(&name).expect("it is listed"));
     let store = Memory(folder.names().into_iter().map(content).collect());
     for (_, state) in &entries {

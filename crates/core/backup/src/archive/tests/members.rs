@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::newest::{NEWEST, Newest};
-use super::super::writer::ArchiveWriter;
+use super::super::writer::{ArchiveWriter, Position};
 use super::faults::{entries, put_snapshot, take, writer};
 use super::*;
 use crate::BackupOptions;
@@ -19,8 +19,8 @@ fn write(writer: &mut ArchiveWriter, store: &mut Memory, log: &Log, numbers: std
     for number in numbers {
         take(writer, log, number..=number);
         let view = view_at(log, number);
-        writer.put_entries(store, &view).unwrap();
-        if writer.is_copy_due(&view) {
+        writer.put_entries(store, Position::of(&view)).unwrap();
+        if writer.is_copy_due(Position::of(&view)) {
             put_snapshot(writer, store, &view).unwrap();
         }
     }
@@ -112,8 +112,8 @@ fn a_member_that_caught_up_by_a_snapshot_backs_it_up_although_no_entry_follows()
     let mut writer = writer(Duration::ZERO);
     let idle = view_at(&log, 15);
     writer.expect_no_entries();
-    writer.put_entries(&mut store, &idle).unwrap();
-    assert!(writer.is_copy_due(&idle));
+    writer.put_entries(&mut store, Position::of(&idle)).unwrap();
+    assert!(writer.is_copy_due(Position::of(&idle)));
     put_snapshot(&mut writer, &mut store, &idle).unwrap();
     assert_eq!(writer.saved(), 15);
     write(&mut writer, &mut store, &log, 16..=20);
@@ -195,10 +195,10 @@ fn a_member_notices_deleted_objects_and_writes_a_full_copy() {
         let idle = view_at(&log, 10);
         write(&mut writer, &mut store, &log, 1..=10);
         writer.verify(&mut store).unwrap();
-        assert!(!writer.is_copy_due(&idle));
+        assert!(!writer.is_copy_due(Position::of(&idle)));
         store.0.retain(|name, _| !name.ends_with(deleted));
         writer.verify(&mut store).unwrap();
-        assert!(writer.is_copy_due(&idle) && writer.saved() < 10, "{deleted}");
+        assert!(writer.is_copy_due(Position::of(&idle)) && writer.saved() < 10, "{deleted}");
         put_snapshot(&mut writer, &mut store, &idle).unwrap();
         write(&mut writer, &mut store, &log, 11..=20);
         assert_eq!(restored(&store, Until::Newest).unwrap().state.hash(), log[19].1.hash(), "{deleted}");
@@ -271,7 +271,7 @@ fn a_full_copy_with_a_future_time_does_not_block_later_copies() {
     put_snapshot(&mut writer, &mut store, &view(&ahead, 2)).unwrap();
     write(&mut writer, &mut store, &log, 3..=3);
     assert_eq!(states(&mut store).unwrap().len(), 2);
-    assert!(!writer.is_copy_due(&view_at(&log, 3)));
+    assert!(!writer.is_copy_due(Position::of(&view_at(&log, 3))));
 }
 
 #[test]
