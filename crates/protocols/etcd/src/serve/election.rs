@@ -165,12 +165,19 @@ async fn observe(
         mailbox.watch(KEYS, interest, token);
         mailbox.unwatch(token - 1);
         while mailbox.try_recv().is_some() {}
+
+        // A client that does not read must keep no old state in memory.
         let view = shared.handle.view();
-        if let Err(refusal) = queue_readable(&view, &caller, &prefix) {
-            let _ = responses.send(Err(undecorated(refusal.into()))).await;
-            return;
-        }
-        let leader = shared.leader_in(&view, &prefix, leading.as_ref());
+        let read = queue_readable(&view, &caller, &prefix).map(|()| shared.leader_in(&view, &prefix, leading.as_ref()));
+        drop(view);
+        let leader = match read {
+            Ok(leader) => leader,
+            Err(refusal) => {
+                let _ = responses.send(Err(undecorated(refusal.into()))).await;
+                return;
+            }
+        };
+
         let seen = leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.mod_revision));
         let now_leading =
             leader.as_ref().and_then(|leader| leader.kv.as_ref()).map(|kv| (kv.key.clone(), kv.create_revision));
@@ -190,7 +197,7 @@ async fn observe(
         if !is_watched {
             continue;
         }
-        drop(view);
+
         tokio::select! {
             _ = mailbox.recv() => {}
             () = responses.closed() => return,

@@ -56,6 +56,7 @@ impl Lease for Shared {
         let client = call::client()?;
         let mut shared = self.clone();
         shared.handle = client.handle.clone();
+        tokio::spawn(answer_renewals(shared.handle.clone(), answers, sender, guard));
         tokio::spawn(read_renewals(
             shared,
             credentials,
@@ -63,7 +64,6 @@ impl Lease for Shared {
             renewals,
             Resident::new(&client.account),
         ));
-        tokio::spawn(answer_renewals(answers, sender, guard));
         Ok(Response::new(ReceiverStream::new(responses)))
     }
 
@@ -163,8 +163,8 @@ async fn read_renewals(
             }
         };
         Metrics::add(&shared.metrics.leases_renewed);
-        let view = shared.handle.view();
         let allowed = shared.identify(&credentials).and_then(|caller| {
+            let view = shared.handle.view();
             permit::authenticated(&view, &caller)?;
             permit::lease_keys(&view, &caller, id, Access::Write)
         });
@@ -185,6 +185,7 @@ fn renew(shared: &Shared, id: i64) -> Option<Pending<Option<Renewed>>> {
 }
 
 async fn answer_renewals(
+    member: node::Handle,
     mut renewals: mpsc::Receiver<Renewal>,
     responses: mpsc::Sender<Result<LeaseKeepAliveResponse, Status>>,
     mut guard: StreamGuard,
@@ -203,8 +204,15 @@ async fn answer_renewals(
             Some(refusal) => Err(refusal.into()),
             None => answer(renewal).await.map_err(|failure| status_of_read_failure(&failure)),
         };
+
+        // Each answer that waits behind this one keeps the state of its moment.
         let failed = response.is_err();
-        if responses.send(response).await.is_err() || failed {
+        let is_sent = tokio::select! {
+            biased;
+            sent = responses.send(response) => sent.is_ok(),
+            () = async { member.slow_reader().await } => false,
+        };
+        if !is_sent || failed {
             return;
         }
     }

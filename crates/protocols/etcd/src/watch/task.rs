@@ -324,10 +324,9 @@ impl<'d> Session<'d> {
 
     async fn catch_up(&mut self) {
         self.check_permissions();
-        let view = self.shared.handle.view();
         let scan = &self.shared.history_scan;
         let is_frugal = !self.gathered.try_spare(self.stream.step_bytes());
-        let (cancelled, bytes) = self.stream.catch_up(&view, scan, is_frugal);
+        let (cancelled, bytes) = self.stream.catch_up(&self.shared.handle.view(), scan, is_frugal);
         scan.account(|| self.shared.handle.memory().share(PROTOCOL));
         self.gathered.resize(bytes);
         cancelled.into_iter().for_each(|token| self.close(token));

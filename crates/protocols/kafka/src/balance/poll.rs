@@ -68,7 +68,11 @@ async fn ask_all(shared: &Arc<Shared>, brokers: Vec<RegisterBrokerRecord>) -> BT
             let _permit = permits.acquire().await;
             let id = broker.broker_id;
             let before = shared.member.view();
-            let outcome = match timeout(ANSWER_TIMEOUT, client.describe_log_dirs(&broker)).await {
+            let answer = tokio::select! {
+                answer = timeout(ANSWER_TIMEOUT, client.describe_log_dirs(&broker)) => answer,
+                () = shared.member.slow_reader() => return (id, Err("it is slow, and this member's memory is short".to_owned())),
+            };
+            let outcome = match answer {
                 Ok(Ok(response)) => {
                     let now = shared.balance.now_milliseconds();
                     let read = move || LogDirs::new(&response, now).with_partial(id, Tables(&before));

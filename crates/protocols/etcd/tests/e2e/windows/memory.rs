@@ -335,3 +335,26 @@ async fn short_memory_closes_a_connection_whose_watch_is_not_read() {
     }
     live.stop().await;
 }
+
+#[tokio::test]
+async fn short_memory_ends_a_keep_alive_stream_that_is_not_read() {
+    let limits = node::Limits { memory_bytes: Some(1 << 20), ..patient_limits() };
+    let live = TestServer::start_with(unhurried(), limits).await;
+    let renewals = framed(&LeaseKeepAliveRequest { id: live.grant().await }).repeat(250);
+    let mut client = Client::connect(&live).await;
+    let stream = client.open("/etcdserverpb.Lease/LeaseKeepAlive").await;
+
+    // The responses fill the stream's window in one of the first rounds.
+    for _ in 0..20 {
+        let old = std::sync::Arc::downgrade(&live.member.handle().view());
+        client.send(stream, 0, &renewals).await;
+        client.settle().await;
+        let is_released = async || {
+            live.kv().put(put("other", 50_000)).await.unwrap();
+            old.strong_count() == 0
+        };
+        test_kit::eventually("the release of the old state", is_released).await;
+    }
+    drop(client);
+    live.stop().await;
+}

@@ -167,6 +167,8 @@ pub(crate) async fn update_metadata(
         merged.extend(metadata.clone());
         names::check_metadata(&merged, limit)?;
     }
+    drop(view);
+
     let change = SetOverride { metadata, ..empty_override(caller, service, addresses) };
     Ok(submit(shared, caller, service, change).await?.affected)
 }
