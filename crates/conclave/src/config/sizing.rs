@@ -6,13 +6,14 @@
 
 #[cfg(test)]
 mod tests;
+mod two_copies;
 
 use std::time::Duration;
 
 use plumbing::human::size;
 use settings::kind::read_bytes;
 use settings::translation::request_limits::REQUEST_FRAME_BYTES;
-use settings::{LEAST_MEMORY_BYTES, MIB, MemoryKey};
+use settings::{KIB, LEAST_MEMORY_BYTES, MIB, MemoryKey};
 
 use super::advice::WINDOW_BYTES;
 use super::keys::quotas::with_tables;
@@ -41,9 +42,6 @@ const DERIVED_ENTRY_BYTES_MAX: u64 = 56 * MIB;
 const FIXED_BYTES: u64 = 120 * MIB;
 /// The floor of etcd's history is the memory divided by the first number, and that of each other protocol by the second.
 const HISTORY_PARTS: (u64, u64) = (32, 256);
-/// The quota of a member that needs memory for two copies of the data, by its memory in MiB. It grows evenly in between.
-const TWO_COPIES_MEBIBYTES: [(u64, u64); 7] =
-    [(256, 21), (1024, 132), (2048, 305), (4096, 760), (16_384, 4124), (65_536, 18_740), (1_048_576, 315_187)];
 /// The longest record of a decision, in its table.
 const DECISION_BYTES: u64 = 1400;
 /// Two snapshots are kept while a third one is written.
@@ -57,13 +55,13 @@ fn own_keys(limits: &node::Limits) -> [MemoryKey; 8] {
     let peer_queue = (16 * MIB).max((WINDOW_BYTES + limits.entry_bytes + limits.change_bytes) as u64);
     [
         MemoryKey::new(HISTORY_BYTES, 8 * MIB),
-        MemoryKey::new("limits.client_memory_bytes", requests),
-        MemoryKey::new("limits.client_connections", 1200),
+        MemoryKey::new("limits.client_memory_bytes", requests).costing(2),
+        MemoryKey::new("limits.client_connections", 1200).costing(32 * KIB),
         MemoryKey::new("limits.queue_bytes", requests),
-        MemoryKey::new("limits.uncommitted_bytes", 4 * MIB),
-        MemoryKey::new("limits.peer_queue_bytes", peer_queue),
-        MemoryKey::new("limits.decision_records", 128),
-        MemoryKey::new("limits.threads", 2),
+        MemoryKey::new("limits.uncommitted_bytes", 4 * MIB).costing(1),
+        MemoryKey::new("limits.peer_queue_bytes", peer_queue).costing(1),
+        MemoryKey::new("limits.decision_records", 128).costing(24 * KIB),
+        MemoryKey::new("limits.threads", 2).costing(2 * MIB),
     ]
 }
 
@@ -79,16 +77,6 @@ pub(crate) struct Need {
 /// The room for the data of all protocols. The rest covers the floors of the histories, and the sizes that the allocator rounds up.
 fn data_bytes_within(memory: u64) -> u64 {
     (memory.saturating_sub(FIXED_BYTES) / 3 * 2).max(memory / 3)
-}
-
-fn two_copies_quota(memory: u64) -> Option<u64> {
-    let mebibytes = memory / MIB;
-    let &[(low, low_quota), (high, high_quota)] =
-        TWO_COPIES_MEBIBYTES.windows(2).find(|pair| mebibytes <= pair[1].0)?
-    else {
-        return None;
-    };
-    Some((low_quota + mebibytes.saturating_sub(low) * (high_quota - low_quota) / (high - low)) * MIB)
 }
 
 impl Configuration {
@@ -187,20 +175,23 @@ impl Configuration {
         sent.min(stored).min(DERIVED_ENTRY_BYTES_MAX).saturating_sub(self.limits.entry_bytes as u64)
     }
 
-    /// Each limit grows in proportion to the memory, up to its usual default.
     fn derive_from_memory(&mut self) {
         let Some(memory) = self.memory_bytes.map(|bytes| bytes as u64) else { return };
+        self.scale_to(memory);
+        self.limits = self.limits_within(memory);
+        self.limits.two_copies_quota_bytes = self.two_copies_quota(memory);
+        self.derive(HARD_QUOTA, self.quota_within(memory));
+        self.derive(SOFT_QUOTA, self.limits.quota_hard_bytes / 4 * 3);
+    }
+
+    /// Lets each limit grow in proportion to the memory, up to its usual default.
+    fn scale_to(&mut self, memory: u64) {
         let scaled = |least: u64| least * (memory / MIB) / (LEAST_MEMORY_BYTES / MIB);
         for key in self.memory_keys() {
             if !key.unless.iter().any(|other| self.states(other)) {
                 self.derive(key.name, scaled(key.least).min(self.number(key.name).unwrap_or(u64::MAX)));
             }
         }
-
-        self.limits = self.limits_within(memory);
-        self.limits.two_copies_quota_bytes = two_copies_quota(memory);
-        self.derive(HARD_QUOTA, self.quota_within(memory));
-        self.derive(SOFT_QUOTA, self.limits.quota_hard_bytes / 4 * 3);
     }
 
     /// The quota, in whole MiB, that leaves room for the reserves of the further protocols.

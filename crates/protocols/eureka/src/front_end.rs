@@ -89,9 +89,9 @@ impl Values for Settings {
 
     fn memory_keys(&self) -> Vec<MemoryKey> {
         vec![
-            MemoryKey::new("eureka.list_cache_bytes", MIB),
-            MemoryKey::new("eureka.lookup_cache_bytes", 512 * KIB),
-            MemoryKey::new("eureka.pending_bytes", 512 * KIB),
+            MemoryKey::new("eureka.list_cache_bytes", MIB).costing(1),
+            MemoryKey::new("eureka.lookup_cache_bytes", 512 * KIB).costing(1),
+            MemoryKey::new("eureka.pending_bytes", 512 * KIB).costing(1),
         ]
     }
 

@@ -62,7 +62,7 @@ impl Values for Settings {
             MemoryKey::new("nacos.max_request_bytes", 4 * MIB)
                 .unless(&["nacos.max_content_bytes", "nacos.max_zip_bytes"]),
             MemoryKey::new("nacos.max_zip_bytes", 3 * MIB / 2),
-            MemoryKey::new("nacos.list_cache_bytes", 4 * MIB),
+            MemoryKey::new("nacos.list_cache_bytes", 4 * MIB).costing(1),
         ]
     }
 }

@@ -60,7 +60,7 @@ impl Values for Settings {
 
     fn memory_keys(&self) -> Vec<MemoryKey> {
         // One script runs at a time. With less memory, a lock would have room for fewer waiters.
-        vec![MemoryKey::new("redis.max_script_memory_bytes", 8 * MIB)]
+        vec![MemoryKey::new("redis.max_script_memory_bytes", 8 * MIB).costing(1)]
     }
 }
 

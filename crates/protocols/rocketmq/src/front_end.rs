@@ -64,7 +64,7 @@ impl Values for RocketMqSettings {
     fn memory_keys(&self) -> Vec<MemoryKey> {
         vec![
             MemoryKey::new("rocketmq.max_request_bytes", 4 * MIB),
-            MemoryKey::new("rocketmq.route_cache_bytes", MIB),
+            MemoryKey::new("rocketmq.route_cache_bytes", MIB).costing(1),
             // Registrations pass the quota, so these keep the routes near the protocol's reserve.
             MemoryKey::new("rocketmq.brokers", 256),
             MemoryKey::new("rocketmq.topics", 16_384),

@@ -107,9 +107,11 @@ impl Values for ZooKeeperSettings {
     }
 
     fn memory_keys(&self) -> Vec<MemoryKey> {
+        let has_total = self.options.total_watch_bytes.is_some();
+        let addresses = if has_total { 0 } else { crate::serve::watch_memory::WATCHING_ADDRESSES as u64 };
         vec![
-            MemoryKey::new("zookeeper.watch_bytes", 5 * MIB),
-            MemoryKey::new("zookeeper.total_watch_bytes", 6 * MIB).unless(&["zookeeper.watch_bytes"]),
+            MemoryKey::new("zookeeper.watch_bytes", 5 * MIB).costing(addresses),
+            MemoryKey::new("zookeeper.total_watch_bytes", 6 * MIB).costing(1).unless(&["zookeeper.watch_bytes"]),
             MemoryKey::new("zookeeper.keeper_answer_bytes", 4 * MIB),
         ]
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use etcd::EtcdOptions;
 use etcd::local::Rights;
 use frontend::{Description, Service, ServiceContext, Serving, wait_for_shutdown};
-use settings::{MemoryKey, Section, Values};
+use settings::{KIB, MemoryKey, Section, Values};
 
 use crate::browser::PlacementBrowser;
 use crate::driver::{Driver, unix_milliseconds};
@@ -31,9 +31,9 @@ pub static SERVICE: Service = Service {
 impl Values for Settings {
     fn memory_keys(&self) -> Vec<MemoryKey> {
         vec![
-            MemoryKey::new("placement.groups", 32),
-            MemoryKey::new("placement.replicas", 3000),
-            MemoryKey::new("placement.workers", 256),
+            MemoryKey::new("placement.groups", 32).costing(16 * KIB),
+            MemoryKey::new("placement.replicas", 3000).costing(KIB),
+            MemoryKey::new("placement.workers", 256).costing(2 * KIB),
         ]
     }
 }

@@ -55,6 +55,23 @@ fn an_unfinished_upgrade_keeps_the_quota_of_the_older_members() {
 }
 
 #[test]
+fn raised_limits_lower_the_quota_of_an_unfinished_upgrade_as_they_do_for_older_members() {
+    // The figures are those of `conclave config check` at f4b347c1.
+    for (line, mebibytes) in [
+        ("client_connections = 8000", 101),
+        ("client_connections = 50000", 66),
+        ("history_bytes = \"64MiB\"", 112),
+        ("client_memory_bytes = \"130MiB\"", 115),
+        ("request_bytes = \"28MiB\"", 84),
+        ("threads = 64", 98),
+        ("decision_records = 4000", 109),
+    ] {
+        let quota = lone(&format!("memory_bytes = \"1GiB\"\n{line}")).limits.two_copies_quota_bytes.unwrap() / MIB;
+        assert!((mebibytes * 9 / 10..=mebibytes).contains(&quota), "{line}: {quota} MiB");
+    }
+}
+
+#[test]
 fn a_small_machine_lowers_the_quota_without_the_key_and_a_large_one_leaves_it() {
     let quota = |lines: &str, memory| node::Quota::of(&lone(lines).limits_within(memory)).hard_bytes;
     assert_eq!([128 * MIB, GIB, 64 * GIB].map(|memory| quota("", memory)), [42 * MIB, 602 * MIB, 8 * GIB]);
