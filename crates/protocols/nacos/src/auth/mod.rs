@@ -161,13 +161,15 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
     if !is_enabled(shared) {
         return Ok(());
     }
-    let note_refusal = || {
-        let audit =
-            crate::audit::of(caller, audit::Kind::Refusal).subjects(resource.parts().map(|parts| parts.join(":")));
+    check_rights(shared, caller, action, resource).inspect_err(|_| {
+        let subjects = resource.parts().map(|parts| parts.join(":"));
+        let audit = crate::audit::of(caller, audit::Kind::Refusal).subjects(subjects);
         audit.operation(if matches!(action, Action::Read) { "read" } else { "write" }).end(Outcome::Denied);
-    };
+    })
+}
+
+fn check_rights(shared: &Shared, caller: &Caller, action: Action, resource: Resource<'_>) -> Result<(), Error> {
     let Some(user) = caller.user.as_deref() else {
-        note_refusal();
         return Err(denied("user not found! Log in with a user name and a password"));
     };
     let view = shared.member.view();
@@ -177,7 +179,7 @@ pub(crate) fn authorize(shared: &Shared, caller: &Caller, action: Action, resour
             "authorization failed! The user {user} lacks the permission w on the service {other}, whose name differs only in case"
         )));
     }
-    note_refusal();
+
     let needed = match (resource.parts(), action) {
         (Some(parts), Action::Read) => format!("the permission r on {}", parts.join(":")),
         (Some(parts), Action::Write) => format!("the permission w on {}", parts.join(":")),
