@@ -188,9 +188,9 @@ impl HttpBody for Messages {
             if let Some((admission, piece)) = &mut this.admission {
                 call::hold_request(ready!(admission.as_mut().poll(context)));
                 let piece = std::mem::take(piece);
-                // The wait was not the client's fault.
                 this.admission = None;
                 this.is_admitted = true;
+                // The wait was not the client's fault.
                 this.deadline = None;
                 return Poll::Ready(Some(Ok(Frame::data(piece))));
             }

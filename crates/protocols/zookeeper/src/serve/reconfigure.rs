@@ -51,7 +51,7 @@ pub(super) async fn reconfigure(
         return Err(Code::NoAuth.into());
     }
     for change in changes {
-        update_subscriptions(&shared, change).await?;
+        change_members(&shared, change).await?;
     }
     settle(&shared).await?;
     shared.update_config_node(&stated).await;
@@ -62,7 +62,7 @@ pub(super) async fn reconfigure(
 }
 
 /// Changes come one at a time: one that is under way is waited for, as long as a request may take.
-async fn update_subscriptions(shared: &Shared, change: MembershipChange) -> Result<(), ReconfigError> {
+async fn change_members(shared: &Shared, change: MembershipChange) -> Result<(), ReconfigError> {
     let deadline = Instant::now() + shared.handle.limits().request_timeout;
     let mut status_changes = shared.handle.status_changes();
     loop {

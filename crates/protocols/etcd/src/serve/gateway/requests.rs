@@ -38,8 +38,8 @@ pub(super) async fn read_body(body: Body, length: Option<usize>, max_bytes: usiz
         if !is_reserved && length.unwrap_or(whole.len() + chunk.len()) > SMALL_BYTES {
             let most = length.unwrap_or(max_bytes).min(max_bytes);
             call::hold_request(client.account.reserve(most * JSON_FACTOR).await);
-            // The wait was not the client's fault.
             is_reserved = true;
+            // The wait was not the client's fault.
             deadline = Instant::now() + timeout;
         }
         if whole.len() + chunk.len() > max_bytes {

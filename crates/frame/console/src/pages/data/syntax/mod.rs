@@ -277,8 +277,8 @@ fn check_toml(text: &str) -> Result<(), Finding> {
 
 /// `Properties.load` refuses only a `\u` without four hexadecimal digits. A backslash at the end of a line joins the next one.
 fn check_properties(text: &str) -> Result<(), Finding> {
-    // The line of an unfinished escape, and the digits that it lacks.
     let mut is_joined = false;
+    // The line of an unfinished escape, and the digits that it lacks.
     let mut escape = None;
     for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r']).chain([""])) {
         let line = line.trim_start_matches([' ', '\t', '\x0c']);
