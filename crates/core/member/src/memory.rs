@@ -2,7 +2,7 @@
 //!
 //! | mark | part of the memory | beyond it |
 //! |---|---|---|
-//! | short | 27/32 | history above its floors is compacted, and old states stop growing |
+//! | short | 27/32, less the buffers | history above its floors is compacted, and old states stop growing |
 //! | watches | 28/32 | watches, subscriptions and open streams get only their protocol's floor |
 //! | clients | 29/32 | so do connections and large messages |
 //! | full | 30/32 | writes that add data are refused |
@@ -12,7 +12,11 @@
 use crate::Limits;
 
 /// The code that runs, and the kernel's memory for the process. The measurement includes neither.
-const UNMEASURED_BYTES: u64 = 24 << 20;
+const UNMEASURED_BYTES: u64 = 32 << 20;
+
+/// The buffers that no budget counts: those of a backup, a snapshot's transfer and the log. Old states fill the memory up
+/// to the first mark, and the allocator cannot use the gaps between rows for large buffers. So that mark leaves room.
+const BUFFER_BYTES: u64 = 16 << 20;
 
 /// The marks are counted in this many parts of the memory.
 const PARTS: u64 = 32;
@@ -28,7 +32,7 @@ impl Limits {
     /// The size of the process beyond which its memory is short.
     #[must_use]
     pub fn short_memory_bytes(&self) -> u64 {
-        self.memory_parts(SHORT_PARTS)
+        self.memory_parts(SHORT_PARTS).saturating_sub(BUFFER_BYTES.min(self.memory_parts(2)))
     }
 
     /// The size of the process up to which watches get more than their floors. They stop before the connections do, so

@@ -103,6 +103,25 @@ fn short_memory_of_a_follower_compacts_the_history_to_its_floor_and_refuses_no_w
 }
 
 #[test]
+fn watchers_get_three_seconds_to_read_a_deletion_whose_memory_is_needed() {
+    let mut ensemble = ensemble(Limits { memory_bytes: Some(32_000), history_floor_bytes: 20_000, ..limits() });
+    let leader = ensemble.leader();
+    let deleted = |ensemble: &Ensemble| -> u64 {
+        ensemble.seat(leader).member.machine.state().histories().map(|history| history.bytes_at_point()).sum()
+    };
+    for key in 0..10 {
+        ensemble.done(leader, &Ask::Put(&[key], 70_000));
+    }
+    ensemble.done(leader, &Ask::Clear);
+    ensemble.done(leader, &Ask::Put(b"new", 700_000));
+
+    ensemble.pass(Duration::from_secs(2));
+    assert!(deleted(&ensemble) >= 700_000);
+    ensemble.pass(Duration::from_secs(2));
+    assert!(deleted(&ensemble) < 700_000);
+}
+
+#[test]
 fn a_follower_that_holds_writes_stores_them_and_a_leader_decides_none() {
     let mut ensemble = ensemble(limits());
     let leader = ensemble.leader();
