@@ -26,7 +26,7 @@ const FIRST_VERSION: u16 = 3;
 /// The version of the peer protocol at the base level.
 pub const BASE_VERSION: u16 = 11;
 /// The newest version of the peer protocol. Increase it for each message or file format that older members cannot read.
-pub const NEWEST_VERSION: u16 = 12;
+pub const NEWEST_VERSION: u16 = 13;
 /// From this version on, every member installs a snapshot with memory for one copy of the data, and reports its memory.
 pub const ONE_COPY_VERSION: u16 = 12;
 /// The optional tables of the base level. A new table does not belong here.

@@ -275,7 +275,9 @@ fn describe_delta(bytes: &[u8], tables: &[TableSpec]) -> Vec<ChangeLine> {
     };
     let edits = delta.edits().map(|edit| match edit {
         Ok(Edit::Put { table, key, value, .. }) => put("put", table, key, value),
-        Ok(Edit::Delete { table, key }) => change("delete", name(table), escape(key)),
+        Ok(Edit::Delete { table, key } | Edit::DeleteKeeping { table, key }) => {
+            change("delete", name(table), escape(key))
+        }
         Ok(Edit::DeleteMany { table, first, rows }) => {
             ChangeLine { rows: Some(rows), ..change("delete", name(table), escape(first)) }
         }

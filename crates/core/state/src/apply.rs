@@ -39,6 +39,7 @@ impl State {
             match edit? {
                 Edit::Put { table, .. }
                 | Edit::Delete { table, .. }
+                | Edit::DeleteKeeping { table, .. }
                 | Edit::DeleteMany { table, .. }
                 | Edit::Import { table, .. }
                 | Edit::Withdraw { table, .. }
@@ -46,7 +47,10 @@ impl State {
                 {
                     return Err(Malformed::UnknownTable(table));
                 }
-                Edit::Put { table, .. } | Edit::Delete { table, .. } | Edit::DeleteMany { table, .. }
+                Edit::Put { table, .. }
+                | Edit::Delete { table, .. }
+                | Edit::DeleteKeeping { table, .. }
+                | Edit::DeleteMany { table, .. }
                     if !delta.claims_revision() && self.catalog().is_versioned(table) =>
                 {
                     return Err(Malformed::Unclaimed);
@@ -172,6 +176,7 @@ impl State {
         match edit {
             Edit::Put { table, key, value, lease } => self.edit_put(pending, table, key, &[value], lease),
             Edit::Delete { table, key } => self.edit_delete(pending, table, key),
+            Edit::DeleteKeeping { table, key } => self.edit_delete_keeping(pending, table, key),
             Edit::DeleteMany { table, first, rows } => {
                 return Some(Bulk::Following { table, first: Key::from(first), rows: self.at_most(table, rows) });
             }

@@ -120,6 +120,7 @@ fn table_of(edit: &Edit<'_>) -> Option<TableId> {
     match *edit {
         Edit::Put { table, .. }
         | Edit::Delete { table, .. }
+        | Edit::DeleteKeeping { table, .. }
         | Edit::DeleteMany { table, .. }
         | Edit::Import { table, .. }
         | Edit::Withdraw { table, .. } => Some(table),

@@ -30,6 +30,7 @@
 //!            11 withdraw         table, key: deletes a row as if it had never been imported
 //!            12 advance          the transaction's revision; only valid as the first edit
 //!            13 compact tables   table, revision: the protocol of this table
+//!            14 delete keeping   table, key: the feed keeps the row. Only from peer protocol 13 on
 //! ```
 //!
 //! Tables, kinds and owners are single bytes. Leases are eight bytes, little-endian. Keys and values are
@@ -74,6 +75,7 @@ const IMPORT: u8 = 10;
 const WITHDRAW: u8 = 11;
 const ADVANCE: u8 = 12;
 const COMPACT_TABLES: u8 = 13;
+const DELETE_KEEPING: u8 = 14;
 
 /// The reason why a delta was rejected. The state is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -158,6 +160,8 @@ pub enum Edit<'a> {
     Put { table: TableId, key: &'a [u8], value: &'a [u8], lease: LeaseId },
     /// Delete a row.
     Delete { table: TableId, key: &'a [u8] },
+    /// Delete a row, and keep it in the feed with its deletion.
+    DeleteKeeping { table: TableId, key: &'a [u8] },
     /// Delete `rows` consecutive rows, starting at the key `first`.
     DeleteMany { table: TableId, first: &'a [u8], rows: u64 },
     /// Delete the first `rows` rows that are attached to a lease.
@@ -289,6 +293,7 @@ fn decode_edit<'a>(input: &mut Input<'a>) -> Result<Edit<'a>, Malformed> {
             Edit::Put { table, key: input.counted()?, value: input.counted()?, lease }
         }
         DELETE => Edit::Delete { table: TableId(input.byte()?), key: input.counted()? },
+        DELETE_KEEPING => Edit::DeleteKeeping { table: TableId(input.byte()?), key: input.counted()? },
         GRANT => {
             let lease = decode_lease(input)?;
             Edit::Grant { lease, owner: input.byte()?, ttl_milliseconds: input.integer()? }
@@ -382,6 +387,11 @@ impl DeltaBuilder {
 
     pub(crate) fn delete(&mut self, table: TableId, key: &[u8]) {
         self.begin_edit(DELETE).push(table.0);
+        put_counted(&mut self.bytes, &[key]);
+    }
+
+    pub(crate) fn delete_keeping(&mut self, table: TableId, key: &[u8]) {
+        self.begin_edit(DELETE_KEEPING).push(table.0);
         put_counted(&mut self.bytes, &[key]);
     }
 

@@ -37,6 +37,7 @@ pub(crate) use self::pending::Pending;
 use self::pending::ProtocolChanges;
 use self::sealed::SealedPage;
 use crate::key::Key;
+use crate::lease::LeaseId;
 use crate::row::Row;
 use crate::table::{History, TableId};
 
@@ -73,7 +74,7 @@ pub struct Change {
     pub kind: ChangeKind,
     /// The row's key.
     pub key: Key,
-    /// The row before. Always `None` in tables with [`History::EventsOnly`].
+    /// The row before. With [`History::EventsOnly`], only a [keeping deletion](crate::Transaction::delete_keeping) has it.
     pub before: Option<Row>,
     /// The row after; `None` for a deletion.
     pub after: Option<Row>,
@@ -83,14 +84,19 @@ impl Change {
     /// The estimated bytes that this change keeps in memory, in a table with this history mode.
     fn weight(&self, history: History) -> u64 {
         let row = match history {
-            History::Kept => &self.before,
-            History::EventsOnly | History::Unversioned => &self.after,
+            History::Kept => self.before.as_ref(),
+            History::EventsOnly | History::Unversioned => self.after.as_ref().or(self.before.as_ref()),
         };
-        let row = row.as_ref().map_or(0, |row| row.encoded().len());
+        let row = row.map_or(0, |row| row.encoded().len());
         if history == History::Kept && self.kind == ChangeKind::Delete {
             return deletion_bytes(&self.key) + row as u64;
         }
         CHANGE_OVERHEAD_BYTES + (self.key.len() + row) as u64
+    }
+
+    /// Whether it is a keeping deletion of a row without a lease.
+    fn is_kept_deletion(&self, history: History) -> bool {
+        history == History::EventsOnly && self.before.as_ref().is_some_and(|row| row.lease() == LeaseId::NONE)
     }
 }
 
@@ -235,6 +241,8 @@ pub(crate) struct Feed {
     weight_at_point: u64,
     /// See [`Feed::steps`].
     steps: u64,
+    /// See [`Retained::last_kept_deletion_milliseconds`](crate::Retained::last_kept_deletion_milliseconds).
+    last_kept_deletion_milliseconds: Option<u64>,
     progress: Progress,
 }
 
@@ -252,6 +260,7 @@ impl Feed {
             weight_compacted: 0,
             weight_at_point: 0,
             steps: 0,
+            last_kept_deletion_milliseconds: None,
             progress: Progress::default(),
         }
     }
@@ -262,6 +271,10 @@ impl Feed {
 
     pub(crate) fn compacted(&self) -> u64 {
         self.compacted
+    }
+
+    pub(crate) fn last_kept_deletion_milliseconds(&self) -> Option<u64> {
+        self.last_kept_deletion_milliseconds
     }
 
     /// How many revisions above the compaction point changed a row.
@@ -281,7 +294,10 @@ impl Feed {
 
     /// Adds a revision, newer than all before.
     pub(crate) fn push(&mut self, revision: u64, time_milliseconds: u64, portion: ProtocolChanges) {
-        let ProtocolChanges { parts, rest: changes, weight, .. } = portion;
+        let ProtocolChanges { parts, rest: changes, weight, has_kept_deletion, .. } = portion;
+        if has_kept_deletion {
+            self.last_kept_deletion_milliseconds = Some(time_milliseconds);
+        }
         self.pending_changes = 0;
         self.weight += weight;
         // A transaction may have compacted its own revision, before that was in the feed.

@@ -38,6 +38,11 @@ impl Retained<'_> {
         self.feed.weight_at_point()
     }
 
+    /// The Unix time of the newest [keeping deletion](crate::Transaction::delete_keeping) of a row without a lease.
+    pub fn last_kept_deletion_milliseconds(&self) -> Option<u64> {
+        self.feed.last_kept_deletion_milliseconds()
+    }
+
     /// How many revisions changed its rows.
     pub fn revisions(&self) -> usize {
         self.feed.revisions()

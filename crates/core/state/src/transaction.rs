@@ -26,6 +26,9 @@ use crate::state::State;
 use crate::table::TableId;
 use crate::work::{self, Work};
 
+/// The peer protocol from which a deletion can keep its row.
+const KEPT_DELETIONS_VERSION: u16 = 13;
+
 /// An atomic change of any number of rows and leases.
 #[must_use = "a transaction that wrote must be finished"]
 pub struct Transaction<'a> {
@@ -233,6 +236,26 @@ impl<'a> Transaction<'a> {
         self.open_for(table);
         self.delta.delete(table, key);
         self.state.edit_delete(&mut self.pending, table, key);
+        true
+    }
+
+    /// Like [`Transaction::delete`], but the feed keeps the row with its deletion, also in a table that keeps only events.
+    /// Until the upgrade is finished, it is a plain deletion.
+    ///
+    /// # Panics
+    /// If the table was not declared.
+    pub fn delete_keeping(&mut self, table: TableId, key: &[u8]) -> bool {
+        if self.peer_protocol < KEPT_DELETIONS_VERSION {
+            return self.delete(table, key);
+        }
+        if self.state.get(table, key).is_none() {
+            return false;
+        }
+
+        work::write(1, key.len());
+        self.open_for(table);
+        self.delta.delete_keeping(table, key);
+        self.state.edit_delete_keeping(&mut self.pending, table, key);
         true
     }
 

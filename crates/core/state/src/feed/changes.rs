@@ -70,6 +70,12 @@ impl<'a> Changes<'a> {
         Some((revision, cursor.current.next()?))
     }
 
+    /// The revision of the next change, and the leader's Unix time of it in milliseconds.
+    pub fn peek(&mut self) -> Option<(u64, u64)> {
+        let (revision, entry) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
+        Some((revision, entry.time_milliseconds()))
+    }
+
     /// Describes the next revision. The caller must not have read any of its changes yet.
     pub(crate) fn summary(&mut self) -> Option<Summary> {
         let (revision, first) = self.cursors().filter_map(Cursor::peek).min_by_key(|(revision, _)| *revision)?;
@@ -80,7 +86,7 @@ impl<'a> Changes<'a> {
 
     /// Leaves out the first changes of the next revision, without reading them. The caller must not have read any of
     /// its changes yet.
-    pub(crate) fn skip_within(&mut self, revision: u64, mut changes: usize) {
+    pub fn skip_within(&mut self, revision: u64, mut changes: usize) {
         for cursor in self.cursors() {
             let Some((_, entry)) = cursor.peek().filter(|(at, _)| *at == revision) else { continue };
             let Some(left) = changes.checked_sub(entry.len()) else {

@@ -25,6 +25,7 @@ pub(crate) struct ProtocolChanges {
     pub(super) rest: Vec<Change>,
     /// The estimated memory of `parts` and `rest`, in bytes.
     pub(super) weight: u64,
+    pub(super) has_kept_deletion: bool,
 }
 
 impl Pending {
@@ -55,7 +56,8 @@ impl Pending {
             && self.changes.iter().all(|change| change.table.group() == table.group())
         {
             let weight = self.changes.iter().map(|change| change.weight(history(change.table))).sum();
-            return take(ProtocolChanges { table, parts: Vec::new(), rest: self.changes, weight });
+            let has_kept_deletion = self.changes.iter().any(|change| change.is_kept_deletion(history(change.table)));
+            return take(ProtocolChanges { table, parts: Vec::new(), rest: self.changes, weight, has_kept_deletion });
         }
         self.sort(history);
         self.sorted.into_iter().for_each(take);
@@ -66,11 +68,18 @@ impl Pending {
             let table = change.table;
             let found = self.sorted.iter().position(|portion| portion.table.group() == table.group());
             let index = found.unwrap_or_else(|| {
-                self.sorted.push(ProtocolChanges { table, parts: Vec::new(), rest: Vec::new(), weight: 0 });
+                self.sorted.push(ProtocolChanges {
+                    table,
+                    parts: Vec::new(),
+                    rest: Vec::new(),
+                    weight: 0,
+                    has_kept_deletion: false,
+                });
                 self.sorted.len() - 1
             });
             let portion = &mut self.sorted[index];
             portion.weight += change.weight(history(table));
+            portion.has_kept_deletion |= change.is_kept_deletion(history(table));
             portion.rest.push(change);
             if portion.rest.len() == PART_CHANGES {
                 portion.parts.push(Packed::new(std::mem::take(&mut portion.rest)));

@@ -96,6 +96,7 @@ fn read_change(state: &mut State, revision: u64, input: &mut Input<'_>) -> Resul
     let before = match (before_code, &tables.past) {
         (BEFORE_NONE, _) => None,
         (BEFORE_HERE, Some(_)) => Some(decode_row(input.counted()?, revision)?),
+        (BEFORE_HERE, None) if flags & AFTER_BITS == AFTER_DELETED => Some(decode_row(input.counted()?, revision)?),
         (BEFORE_EARLIER, Some(past)) => {
             let earlier = past.last_through(key, revision.saturating_sub(1)).and_then(|(_, row)| row);
             Some(earlier.cloned().ok_or(BlockError::Inconsistent("a change names an earlier row that is not there"))?)

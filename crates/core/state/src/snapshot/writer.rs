@@ -173,9 +173,11 @@ impl Blocks {
             Some(_) => AFTER_HERE,
         };
         let earlier = self.state.compacted_of(change.table)..revision;
+        // The reader finds an earlier row in the index of old versions.
+        let has_index = || self.state.table(change.table).past.is_some();
         let before = match change.before {
             None => BEFORE_NONE,
-            Some(before) if earlier.contains(&before.modified()) => BEFORE_EARLIER,
+            Some(before) if earlier.contains(&before.modified()) && has_index() => BEFORE_EARLIER,
             Some(_) => BEFORE_HERE,
         };
         block.extend_from_slice(&[CHANGE, after | before, change.table.0]);

@@ -94,7 +94,12 @@ impl State {
 
     pub(crate) fn edit_delete(&mut self, pending: &mut Pending, table: TableId, key: &[u8]) {
         let key = self.key_to_delete(table, key);
-        self.delete_key(pending, table, key);
+        self.delete_key(pending, table, key, false);
+    }
+
+    pub(crate) fn edit_delete_keeping(&mut self, pending: &mut Pending, table: TableId, key: &[u8]) {
+        let key = self.key_to_delete(table, key);
+        self.delete_key(pending, table, key, true);
     }
 
     /// The key for the change that deletes a row. A long key is shared with the row's put, while the feed has that put.
@@ -109,7 +114,7 @@ impl State {
         Key::from(key)
     }
 
-    fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key) {
+    fn delete_key(&mut self, pending: &mut Pending, table: TableId, key: Key, keeps_row: bool) {
         let revision = self.revision_of(table);
         let position = self.position(table);
         let is_readable = revision > self.compacted_of(table);
@@ -123,14 +128,9 @@ impl State {
         if !self.catalog.is_versioned(table) {
             return;
         }
-        let change = Change {
-            revision,
-            table,
-            kind: ChangeKind::Delete,
-            key,
-            before: Some(before).filter(|_| self.catalog.specs()[position].history == History::Kept),
-            after: None,
-        };
+        let keeps_row = keeps_row || self.catalog.specs()[position].history == History::Kept;
+        let change =
+            Change { revision, table, kind: ChangeKind::Delete, key, before: keeps_row.then_some(before), after: None };
         self.record_change(pending, change);
     }
 
@@ -144,7 +144,7 @@ impl State {
             keys.push(self.key_to_delete(table, key));
         }
         for key in keys {
-            self.delete_key(pending, table, key);
+            self.delete_key(pending, table, key, false);
         }
     }
 

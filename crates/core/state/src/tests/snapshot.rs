@@ -213,3 +213,26 @@ fn refusals_name_their_reason() {
     reseal(&mut other);
     assert!(matches!(State::restore(&SPECS, &other).err(), Some(Corrupt::Hash { .. })));
 }
+
+#[test]
+fn a_kept_deletion_reaches_followers_and_snapshots_once_the_upgrade_is_finished() {
+    for (peer_protocol, kept) in [(12, None), (13, Some(&b"value"[..]))] {
+        let mut leader = State::new(&SPECS);
+        let mut follower = State::new(&SPECS);
+        let mut transaction = leader.begin(1);
+        transaction.put(EVENTS, b"key", b"value", LeaseId::NONE);
+        follower.apply(&transaction.finish().unwrap()).unwrap();
+        let mut transaction = leader.begin(2);
+        transaction.set_peer_protocol(peer_protocol);
+        assert!(transaction.delete_keeping(EVENTS, b"key"));
+        follower.apply(&transaction.finish().unwrap()).unwrap();
+
+        let blocks: Vec<Bytes> = leader.snapshot().collect();
+        for state in [&leader, &follower, &State::restore(&SPECS, &blocks).unwrap()] {
+            let deletion = state.changes_of(EVENTS, 3).unwrap().next().unwrap();
+            assert_eq!(deletion.before.as_ref().map(crate::Row::value), kept);
+            let time = state.histories().find_map(|history| history.last_kept_deletion_milliseconds());
+            assert_eq!((time, state.history_bytes()), (kept.map(|_| 2), leader.history_bytes()));
+        }
+    }
+}

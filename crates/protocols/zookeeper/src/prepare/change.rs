@@ -109,9 +109,11 @@ fn remove_rows(transaction: &mut Transaction<'_>, path: &str) {
     if let Some(row) = row {
         quota::note_removal(transaction, path, &NodeValue::parse(row.value()));
     }
-    let was_there = transaction.delete(NODES, &key);
+    // The history keeps the node with its counter, so that an operator can undo the deletion.
+    let was_there = transaction.delete_keeping(NODES, &key);
     assert!(was_there, "only nodes that were found are deleted");
-    for table in [CHILDREN, ACCESS, EXPIRING] {
+    transaction.delete_keeping(CHILDREN, path.as_bytes());
+    for table in [ACCESS, EXPIRING] {
         transaction.delete(table, path.as_bytes());
     }
 }

@@ -1,7 +1,8 @@
 //! Automatic compaction: the leader keeps the history of each protocol within its limits of size and age.
 //!
 //! A history beyond its limit loses its older half. For clients that read old revisions, *young* history, up to
-//! [`Limits::young_history`], may exceed that limit.
+//! [`Limits::young_history`], may exceed that limit. So may the last [`DELETIONS_AGE`] of a history that has kept a
+//! deleted row in that time, so that an operator can undo the deletion.
 //!
 //! Each history has a *floor* that no other takes. Beyond their floors, the histories share the free part of the quota.
 //! That room shrinks when the data grow, so history never costs a write.
@@ -15,6 +16,8 @@ use super::context::DecisionContext;
 use super::decision::Decider;
 use crate::Limits;
 use crate::clock::{Awake, Duration};
+
+const DELETIONS_AGE: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 
 /// The leader's automatic compaction.
 #[derive(Default)]
@@ -62,19 +65,23 @@ impl HistoryBound {
             let room = memory_room.min(on_disk);
             let long = limits.history_bytes.min(room);
             let short = long.min(limits.short_history_bytes);
-            let young = Young { milliseconds: milliseconds(limits.young_history), room };
 
             let table = history.table();
-            let too_large = if !context.protocols.has_long_history(table) {
-                outgrown(history, short, limits)
-            } else if young.milliseconds == 0 {
-                outgrown(history, long, limits)
+            let is_long = context.protocols.has_long_history(table);
+            let usual = if is_long { long } else { short };
+            let age = if is_long { limits.young_history } else { age_for_deletions(history, limits, now) };
+            let young = Young { milliseconds: milliseconds(age), room };
+            let too_large = if young.milliseconds == 0 {
+                outgrown(history, usual, limits)
             } else if history.bytes() > young.room {
-                let (revision, cuts_young) = young.make_room(history, outgrown(history, long, limits), now);
-                self.cut_young_at = cuts_young.then_some(context.awake).or(self.cut_young_at);
+                let (revision, cuts_young) = young.make_room(history, outgrown(history, usual, limits), now);
+                // No client depends on the kept deletions, so their loss is no problem to report.
+                if cuts_young && is_long {
+                    self.cut_young_at = Some(context.awake);
+                }
                 Some(revision)
             } else if checks_ages {
-                outgrown(history, long, limits).min(outlived(history, young.milliseconds, now))
+                outgrown(history, usual, limits).min(outlived(history, young.milliseconds, now))
             } else {
                 None
             };
@@ -146,6 +153,16 @@ impl Young {
         let old = history.revision_before(now_milliseconds.saturating_sub(self.milliseconds)).unwrap_or(0);
         let needed = history.revision_leaving(self.room - self.room / 16, usize::MAX);
         (needed.max(old.min(usual.unwrap_or(0))), needed > old)
+    }
+}
+
+/// The age up to which a history is young for the sake of its deleted rows. A history of a fixed size has no young part.
+fn age_for_deletions(history: Retained<'_>, limits: &Limits, now_milliseconds: u64) -> std::time::Duration {
+    let is_young = |time: u64| now_milliseconds.saturating_sub(time) < milliseconds(DELETIONS_AGE);
+    if !limits.young_history.is_zero() && history.last_kept_deletion_milliseconds().is_some_and(is_young) {
+        DELETIONS_AGE
+    } else {
+        std::time::Duration::ZERO
     }
 }
 
