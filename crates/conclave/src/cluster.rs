@@ -85,11 +85,38 @@ impl Cluster {
             return Ok(encryption.flatten().map(Credentials::Member));
         };
         let of_members = configuration.and_then(|own| Some(own.base.join(own.peers_tls.client_authorities?)));
-        let authority = self.admin_ca.clone().or_else(|| variable("CONCLAVE_ADMIN_CA")).or(of_members);
+        let authority = self.authority().or(of_members);
         account("--credentials", &file, authority).map(Some)
     }
 
-    /// The same for a command that also works for a user who cannot read the member's key.
+    /// The same for the login of a protocol's user, who may have only the CA.
+    pub(crate) fn credentials_or_authority(&self) -> anyhow::Result<Option<Credentials>> {
+        match (self.credentials()?, self.authority()) {
+            (None, Some(file)) => {
+                Ok(Some(Credentials::Anonymous(tls::Connector::new(&file, None).context("--admin-ca")?)))
+            }
+            (credentials, _) => Ok(credentials),
+        }
+    }
+
+    fn authority(&self) -> Option<PathBuf> {
+        self.admin_ca.clone().or_else(|| variable("CONCLAVE_ADMIN_CA"))
+    }
+
+    /// The options as they were given, for a command line that is printed.
+    pub(crate) fn words(&self) -> Vec<String> {
+        let files = [
+            ("--config", &self.config),
+            ("--credentials", &self.credentials),
+            ("--admin-ca", &self.admin_ca),
+            ("--data", &self.data),
+        ];
+        let files = files.into_iter().filter_map(|(option, file)| Some((option, file.as_ref()?.display().to_string())));
+        let options = self.admin.iter().map(|address| ("--admin", address.clone())).chain(files);
+        options.flat_map(|(option, value)| [option.to_owned(), value]).collect()
+    }
+
+    /// [`Cluster::credentials`] for a command that also works for a user who cannot read the member's key.
     pub(crate) fn optional_credentials(&self) -> anyhow::Result<Option<Credentials>> {
         self.credentials().or_else(|error| if self.account_file().is_some() { Err(error) } else { Ok(None) })
     }

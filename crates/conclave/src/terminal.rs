@@ -42,6 +42,13 @@ pub(crate) fn confirm(is_beside_json: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// A bar of progress, with its percentage.
+pub(crate) fn bar(percent: u64) -> String {
+    const WIDTH: usize = 30;
+    let filled = "#".repeat(usize::try_from(percent).unwrap_or(100) * WIDTH / 100);
+    format!("[{filled:<WIDTH$}] {percent:>3}%")
+}
+
 /// How long the end of this process waits for somebody to read why.
 const ERROR_TIMEOUT: Duration = Duration::from_secs(1);
 

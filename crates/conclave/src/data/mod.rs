@@ -5,21 +5,26 @@
 //! |---|---|
 //! | [`client`] | the path of a command, and its requests to one member after the other |
 //! | [`read`] | `ls`, `get`, `du` and `history` |
-//! | [`restore`] | the sources, the plan and the batches of `restore` |
+//! | [`undelete`], [`restore`], [`file`] | the sources of items: deletions, a moment or a backup, and the files of `export` and `import` |
+//! | [`plan`] | compares such items with the cluster, asks, and writes them |
 
 mod client;
+mod file;
+mod plan;
 mod read;
 mod restore;
+mod undelete;
 
 use std::ffi::OsString;
 use std::io::{IsTerminal as _, Read as _};
-use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use anyhow::{Context as _, ensure};
 use console::data::Operation;
+use frontend::view::browser::restore::Selection;
 use serde_json::json;
 
-use self::client::{Client, DataPath};
+use self::client::{Client, split_path};
 use crate::cluster::Cluster;
 use crate::terminal;
 
@@ -30,7 +35,7 @@ const VALUE_BYTES_MAX: u64 = 64 << 20;
 #[derive(clap::Args)]
 #[command(
     after_help = "PATH is the protocol, a slash and the name: etcd/KEY, zookeeper/NODE, nacos/NAMESPACE/GROUP/DATAID, \
-                        redis/KEY. The etcd key /app/config is etcd//app/config."
+                        redis/KEY. The etcd key /app/config is etcd//app/config. The exit code is 3 if an item is not found."
 )]
 pub(crate) struct Arguments {
     #[command(subcommand)]
@@ -51,12 +56,45 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
+// A description here would replace that of the command.
+#[derive(clap::Args)]
+struct DataPath {
+    /// The protocol, a slash and the name, such as etcd/greeting or zookeeper/app/config
+    path: OsString,
+}
+
+// The same holds here.
+#[derive(clap::Args)]
+struct Prefix {
+    /// The protocol, a slash and the start of the names, such as etcd//app/ or zookeeper/app
+    path: OsString,
+    /// PATH is the whole name of one item
+    #[arg(long)]
+    exact: bool,
+    /// Keep the items whose whole name, without the protocol, matches one such pattern. * stands for any text
+    #[arg(long = "match", value_name = "PATTERN")]
+    patterns: Vec<String>,
+}
+
+impl Prefix {
+    fn selection(&self) -> Selection {
+        Selection { is_exact: self.exact, patterns: self.patterns.clone() }
+    }
+
+    /// The arguments as they were given, for a command line that is printed.
+    fn words(&self) -> Vec<String> {
+        let patterns = self.patterns.iter().flat_map(|pattern| ["--match".to_owned(), pattern.clone()]);
+        let exact = self.exact.then(|| "--exact".to_owned());
+        [self.path.to_string_lossy().into_owned()].into_iter().chain(exact).chain(patterns).collect()
+    }
+}
+
 #[derive(clap::Subcommand)]
 enum Task {
     /// List the items and folders whose names start with a prefix
     Ls {
-        #[command(flatten)]
-        path: DataPath,
+        /// The protocol, a slash and the start of the names [default: list the protocols]
+        path: Option<OsString>,
         /// List the items at any depth, and no folders
         #[arg(long, short)]
         recursive: bool,
@@ -76,7 +114,7 @@ enum Task {
     Put {
         #[command(flatten)]
         path: DataPath,
-        /// The value [default: all of standard input]
+        /// The value [default: all of standard input, which must not be empty]
         #[arg(allow_negative_numbers = true)]
         value: Option<OsString>,
     },
@@ -93,8 +131,8 @@ enum Task {
     },
     /// Show the items and bytes of the folders below a prefix, the largest first
     Du {
-        #[command(flatten)]
-        path: DataPath,
+        /// The protocol, a slash and the start of the names [default: list the protocols]
+        path: Option<OsString>,
         /// Levels of folders
         #[arg(long, short, value_name = "N", default_value_t = 1)]
         depth: usize,
@@ -104,35 +142,49 @@ enum Task {
         #[command(flatten)]
         path: DataPath,
     },
-    /// Bring back deleted items of etcd, ZooKeeper or Nacos, from the history or a backup. Newer writes stay
+    /// Bring back deleted items of etcd, ZooKeeper or Nacos, each with its last value
+    Undelete(undelete::Arguments),
+    /// Bring back the items of a moment, from the history or a backup. Newer writes stay
     Restore(restore::Arguments),
+    /// Print the items below a prefix as JSON Lines, for `import`
+    Export(Prefix),
+    /// Write the items of a file from `export`. Newer writes stay
+    Import(file::Arguments),
 }
 
-impl Task {
-    fn path(&self) -> &DataPath {
-        match self {
-            Task::Ls { path, .. }
-            | Task::Get { path, .. }
-            | Task::Put { path, .. }
-            | Task::Rm { path, .. }
-            | Task::Du { path, .. }
-            | Task::History { path } => path,
-            Task::Restore(arguments) => &arguments.path,
-        }
+impl Arguments {
+    fn client(&self, path: &OsString) -> anyhow::Result<Client> {
+        let (protocol, name) = split_path(path.as_bytes())?;
+        Client::new(self, protocol, name)
+    }
+
+    /// A line for a shell, with these words and this command's cluster and user. It has no password.
+    fn command_line(&self, words: impl IntoIterator<Item = String>) -> String {
+        let user = self.user.iter().flat_map(|user| ["--user", user.split(':').next().unwrap_or_default()]);
+        let words = words.into_iter().chain(self.cluster.words()).chain(user.map(str::to_owned));
+        let is_plain =
+            |word: &str| word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-:,=@+".contains(&byte));
+        let quoted = |word: String| if is_plain(&word) { word } else { format!("'{}'", word.replace('\'', r"'\''")) };
+        format!("conclave data {}", words.map(quoted).collect::<Vec<_>>().join(" "))
     }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let json = arguments.json;
-    let client = &mut Client::new(arguments, arguments.task.path())?;
+    let client = |path| arguments.client(path);
     match &arguments.task {
-        Task::Ls { recursive, deleted, .. } => read::list(client, *recursive, *deleted, json),
-        Task::Get { version, .. } => read::get(client, version.clone(), json),
-        Task::Du { depth, .. } => read::sizes(client, *depth, json),
-        Task::History { .. } => read::history(client, json),
-        Task::Put { value, .. } => put(client, value.clone(), json),
-        Task::Rm { recursive, yes, .. } => remove(client, *recursive, *yes, json),
-        Task::Restore(restore) => restore::run(client, restore, &arguments.cluster, json),
+        Task::Ls { path: None, .. } => read::protocols(arguments, false),
+        Task::Du { path: None, .. } => read::protocols(arguments, true),
+        Task::Ls { path: Some(path), recursive, deleted } => read::list(&mut client(path)?, *recursive, *deleted, json),
+        Task::Du { path: Some(path), depth } => read::sizes(&mut client(path)?, *depth, json),
+        Task::Get { path, version } => read::get(&mut client(&path.path)?, version.clone(), json),
+        Task::History { path } => read::history(&mut client(&path.path)?, json),
+        Task::Put { path, value } => put(&mut client(&path.path)?, value.clone(), json),
+        Task::Rm { path, recursive, yes } => remove(&mut client(&path.path)?, *recursive, *yes, json),
+        Task::Undelete(own) => undelete::run(&mut client(&own.prefix.path)?, arguments, own),
+        Task::Restore(own) => restore::run(&mut client(&own.prefix.path)?, arguments, own),
+        Task::Export(prefix) => file::export(&mut client(&prefix.path)?, &prefix.selection()),
+        Task::Import(own) => file::import(arguments, own),
     }
 }
 
@@ -150,6 +202,11 @@ fn read_input() -> anyhow::Result<Vec<u8>> {
     let mut value = Vec::new();
     input.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value).context("cannot read standard input")?;
     ensure!(value.len() as u64 <= VALUE_BYTES_MAX, "the value is too large: the limit is {VALUE_BYTES_MAX} bytes");
+    // A failed command before the pipe gives no input.
+    ensure!(
+        !value.is_empty(),
+        "standard input is empty, so nothing was changed: for an empty value, give \"\" after the path"
+    );
     Ok(value)
 }
 

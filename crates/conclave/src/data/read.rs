@@ -5,12 +5,14 @@ use std::io::{IsTerminal as _, Write as _};
 use admin::time_format;
 use anyhow::Context as _;
 use console::data::{Item, Kind, Operation, Version};
+use frontend::view::Fields;
 use frontend::view::browser::{Size, Sizes};
 use plumbing::human::size;
 use serde::Serialize;
 
-use super::client::Client;
-use super::shown;
+use super::client::{Client, first_report};
+use super::{Arguments, shown};
+use crate::protocols::components;
 use crate::terminal::{self, Style};
 
 /// The characters of a value in a history.
@@ -18,6 +20,36 @@ const EXCERPT_CHARACTERS: usize = 60;
 
 fn as_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("names and numbers are JSON")
+}
+
+/// The protocols that any member serves, as folders. The sizes are those that the quota counts.
+pub(super) fn protocols(arguments: &Arguments, with_sizes: bool) -> anyhow::Result<()> {
+    let report = first_report(arguments)?;
+    let is_served = |name: &str| report.members.iter().any(|member| member.client.contains_key(name));
+    if !with_sizes {
+        for component in components().iter().filter(|component| is_served(component.base().name)) {
+            let name = format!("{}/", component.name);
+            let folder =
+                Item { name: name.as_str().into(), kind: Kind::Folder, fields: Fields::default(), value: None };
+            terminal::print_line(&if arguments.json { as_json(&folder) } else { name });
+        }
+        return Ok(());
+    }
+
+    let mut sizes: Vec<_> =
+        report.protocol_bytes.iter().filter(|(name, bytes)| **bytes > 0 || is_served(name)).collect();
+    sizes.sort_by_key(|(_, bytes)| std::cmp::Reverse(**bytes));
+    let history = |name: &str| report.protocol_history_bytes.get(name).copied().unwrap_or(0);
+    if arguments.json {
+        let row = |(name, bytes): (&String, _)| serde_json::json!({ "name": name, "bytes": bytes, "history_bytes": history(name) });
+        terminal::print_line(
+            &serde_json::json!({ "protocols": Vec::from_iter(sizes.into_iter().map(row)) }).to_string(),
+        );
+    } else {
+        let rows = sizes.into_iter().map(|(name, bytes)| [size(*bytes), size(history(name)), name.clone()]);
+        terminal::print(&terminal::table(["SIZE", "HISTORY", "PROTOCOL"], rows, Style::for_output()));
+    }
+    Ok(())
 }
 
 /// One line for each item, also in JSON, so a long list takes no memory.

@@ -6,9 +6,6 @@ use frontend::live::load::Progress;
 
 use crate::terminal;
 
-/// Characters of the bar.
-const WIDTH: usize = 30;
-
 /// What was shown last.
 #[derive(Default)]
 pub(super) struct ProgressBar {
@@ -32,8 +29,7 @@ impl ProgressBar {
             terminal::print_line("committed: the members finish the load, also without this command");
         }
         let title = if progress.is_committed { "switching" } else { "sending" };
-        let bar = "#".repeat(usize::try_from(percent).unwrap_or(100) * WIDTH / 100);
-        let line = format!("{title:<9} [{bar:<WIDTH$}] {percent:>3}%  {} of {} rows", progress.done, progress.total);
+        let line = format!("{title:<9} {}  {} of {} rows", terminal::bar(percent), progress.done, progress.total);
         terminal::print(&if is_terminal { format!("\r{line}") } else { format!("{line}\n") });
         self.is_open = is_terminal;
     }

@@ -37,6 +37,8 @@ pub enum Credentials {
     Member(node::Encryption),
     /// The header for an account, and TLS if the members have a certificate.
     Account(HeaderValue, Option<tls::Connector>),
+    /// TLS without a proof, for the password of a protocol's user.
+    Anonymous(tls::Connector),
 }
 
 impl Credentials {
@@ -194,7 +196,9 @@ async fn without_tls(address: &str, socket: TcpStream) -> anyhow::Result<TcpStre
 async fn handshake(credentials: &Credentials, address: &str, socket: TcpStream) -> std::io::Result<MaybeTls> {
     match credentials {
         Credentials::Member(encryption) => encryption.mutual.connect(address, socket).await,
-        Credentials::Account(_, Some(connector)) => connector.connect(bare(host_part(address)), socket).await,
+        Credentials::Account(_, Some(connector)) | Credentials::Anonymous(connector) => {
+            connector.connect(bare(host_part(address)), socket).await
+        }
         Credentials::Account(_, None) => Ok(MaybeTls::Plain(socket)),
     }
 }

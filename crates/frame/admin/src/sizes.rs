@@ -17,6 +17,10 @@ const SCAN_TIME: Duration = Duration::from_secs(10);
 /// The folders that are kept between two pages.
 const FOLDERS_MAX: usize = 1000;
 
+/// The top folders that [`show`] looks into, and the most levels below each.
+const NARROWED_FOLDERS: usize = 3;
+const LEVELS_MAX: usize = 6;
+
 /// The largest folders below a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SizesReport {
@@ -57,7 +61,9 @@ impl Admin {
     }
 }
 
-/// Two levels of the first collection. Like the lists of resources, it needs the role reader and no login to the protocol.
+/// The top folders of the first collection. Each of the largest gives way to the deepest folder that has most of its bytes.
+///
+/// Like the lists of resources, it needs the role reader and no login to the protocol.
 pub(crate) async fn show(State(shared): State<Arc<Shared>>, Path(protocol): Path<String>) -> Response {
     let admin = &shared.admin;
     let browser = match admin.browser(&protocol) {
@@ -71,9 +77,31 @@ pub(crate) async fn show(State(shared): State<Arc<Shared>>, Path(protocol): Path
     };
 
     let caller = Caller { address: ([0; 4], 0).into(), is_operator: false, sees_all: true, login: None };
-    let query = Query { grouping: Some(Grouping { separator: collection.separator, depth: 2 }), ..Query::default() };
-    match admin.sizes(&protocol, browser, &caller, collection.name, query).await {
-        Ok(report) => Json(report).into_response(),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    let grouping = Some(Grouping { separator: collection.separator, depth: 1 });
+    let sizes_below = |folder: &[u8]| {
+        let query = Query { folder: folder.to_vec(), grouping, ..Query::default() };
+        admin.sizes(&protocol, Arc::clone(&browser), &caller, collection.name, query)
+    };
+    let deadline = Instant::now() + SCAN_TIME;
+    let mut report = match sizes_below(&[]).await {
+        Ok(report) => report,
+        Err(error) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    };
+
+    for folder in report.folders.iter_mut().take(NARROWED_FOLDERS) {
+        let top_bytes = folder.bytes;
+        for _ in 0..LEVELS_MAX {
+            // The items that are in no folder have the name of the top, which holds all others too.
+            if folder.name.len() <= 1 || Instant::now() >= deadline {
+                break;
+            }
+            let below = sizes_below(&folder.name).await.unwrap_or_default();
+            match below.folders.into_iter().next() {
+                Some(largest) if largest.name != folder.name && largest.bytes > top_bytes / 2 => *folder = largest,
+                _ => break,
+            }
+        }
     }
+    report.folders.sort_by_key(|folder| std::cmp::Reverse(folder.bytes));
+    Json(report).into_response()
 }

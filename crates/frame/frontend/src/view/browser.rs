@@ -6,6 +6,7 @@
 pub mod accounts;
 mod address;
 mod clients;
+pub mod deleted;
 mod entry;
 mod error;
 mod grid;
@@ -38,6 +39,7 @@ pub use task::{
     TaskRequest, TaskResult,
 };
 
+use self::deleted::DeletedScan;
 use self::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use super::{ResourceKind, Text};
 use crate::BoxFuture;
@@ -153,6 +155,16 @@ pub trait Browser: Send + Sync {
         Err(BrowseError::unsupported("restoring a folder"))
     }
 
+    /// One page of the items that it has now.
+    fn current(&self, _caller: &Caller, _query: &SavedQuery) -> BrowseResult<SavedPage> {
+        Err(BrowseError::unsupported("exporting a folder"))
+    }
+
+    /// Offers the deletions in its history to a scan of [`deleted`]. Those of one item come in their order.
+    fn deleted(&self, _caller: &Caller, _query: &SavedQuery, _scan: &mut DeletedScan) -> BrowseResult<()> {
+        Err(BrowseError::unsupported("undoing a deletion"))
+    }
+
     /// The present state of each item. It only looks names up, so it may run on the protocol's runtime too.
     fn compare(&self, _caller: &Caller, _items: &[Saved]) -> BrowseResult<Vec<Present>> {
         Err(BrowseError::unsupported("restoring a folder"))
@@ -233,7 +245,7 @@ pub struct Collection {
     pub create_hint: Option<Text>,
     /// [`Browser::count`] and [`Change::DeleteFolder`] work.
     pub can_delete_folders: bool,
-    /// [`Browser::saved`], [`Browser::compare`] and [`Browser::restore`] work. A protocol has at most one such collection.
+    /// [`Browser::restore`] and its sources work. A protocol has at most one such collection.
     pub can_restore: bool,
     /// All names start with the separator, so a command line may leave it out.
     pub is_rooted: bool,
@@ -280,7 +292,7 @@ pub struct Caller {
     pub address: SocketAddr,
     /// The caller has the admin role `operator`. That replaces a client certificate, but never a protocol's login.
     pub is_operator: bool,
-    /// The caller reads as the protocol's administrator, whatever its login is. The console never sets this for a change or a login.
+    /// The caller reads as the protocol's administrator, whatever its login is. The only change with it is an operator's [`Browser::restore`].
     pub sees_all: bool,
     /// The caller's last login to this protocol.
     pub login: Option<Login>,

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use frontend::BoxFuture;
+use frontend::view::browser::deleted::DeletedScan;
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, BrowseResult, Browser, Caller, Change, Collection, Entry, Folder, History,
@@ -208,13 +209,24 @@ impl Browser for EtcdBrowser {
         restore::from_history(&self.key_reader(caller, KEYS, "restoring")?, moment, query)
     }
 
+    fn current(&self, caller: &Caller, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        restore::current(&self.key_reader(caller, KEYS, "exporting")?, query)
+    }
+
+    fn deleted(&self, caller: &Caller, query: &SavedQuery, scan: &mut DeletedScan) -> BrowseResult<()> {
+        restore::deleted(&self.key_reader(caller, KEYS, "restoring")?, query, scan)
+    }
+
     fn compare(&self, caller: &Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {
         let reader = self.key_reader(caller, KEYS, "restoring")?;
         items.iter().map(|item| restore::compare(&reader, item)).collect()
     }
 
     fn restore<'a>(&'a self, caller: &'a Caller, items: &'a [Saved]) -> BoxFuture<'a, BrowseResult<usize>> {
-        Box::pin(async move { restore::write(&self.0, &self.credentials(caller)?, items).await })
+        Box::pin(async move {
+            let credentials = if caller.sees_all { Credentials::of_root() } else { self.credentials(caller)? };
+            restore::write(&self.0, &credentials, items).await
+        })
     }
 
     fn folder(&self, caller: &Caller, collection: &str, _: &[u8]) -> BrowseResult<Folder> {

@@ -1,9 +1,12 @@
-//! Restore of a prefix: its keys at a revision or in a backup, and their puts in transactions with comparisons.
+//! Restore of a prefix: its keys at a revision, in a backup or at their deletion, and their puts in transactions with comparisons.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
+use frontend::view::Binary;
+use frontend::view::browser::deleted::{DeletedScan, Part};
+use frontend::view::browser::restore::{ItemFormat, Moment, Present, Properties, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{BrowseError, BrowseErrorKind, BrowseResult};
 use state::{LeaseId, Row, State};
 
@@ -19,13 +22,64 @@ use crate::wire::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
 /// The bytes of one transaction, unless its first key is larger.
 const TRANSACTION_BYTES: usize = 256 << 10;
 
-/// The keys of a moment that have changed since. The caller must be allowed to read the whole prefix.
-pub(super) fn from_history(reader: &Reader<'_>, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
-    let state = &reader.state;
+/// A key in a file has only its value.
+pub(crate) struct KeyFormat;
+
+impl ItemFormat for KeyFormat {
+    fn parse(&self, name: Binary, value: Option<Binary>, _: &mut Properties) -> Result<Saved, String> {
+        if name.is_empty() {
+            return Err("the key is empty".to_owned());
+        }
+        Ok(Saved { name, value: value.ok_or("the value of a key cannot be null")?, ..Saved::default() })
+    }
+}
+
+/// The caller must be allowed to read the whole prefix, or the one key.
+fn permit_reading(reader: &Reader<'_>, query: &SavedQuery) -> BrowseResult<()> {
     // No key is empty, and so no permission covers that one.
     let first = query.prefix.as_slice().max(b"\0");
-    permit::keys(state, &reader.caller, first, &prefix_end(&query.prefix), Access::Read)?;
+    let end = prefix_end(&query.prefix);
+    let end: &[u8] = if query.selection.is_exact { &[] } else { &end };
+    Ok(permit::keys(&reader.state, &reader.caller, first, end, Access::Read)?)
+}
 
+fn is_selected(query: &SavedQuery, key: &[u8]) -> bool {
+    key.starts_with(&query.prefix) && query.selection.has(key, key == query.prefix)
+}
+
+fn saved(key: &[u8], row: &Row) -> Saved {
+    Saved { name: key.into(), value: row.value().into(), ..Saved::default() }
+}
+
+pub(super) fn current(reader: &Reader<'_>, query: &SavedQuery) -> BrowseResult<SavedPage> {
+    permit_reading(reader, query)?;
+    Ok(from_backup(&reader.state, query))
+}
+
+pub(super) fn deleted(reader: &Reader<'_>, query: &SavedQuery, scan: &mut DeletedScan) -> BrowseResult<()> {
+    permit_reading(reader, query)?;
+    let state = &reader.state;
+    scan.walk_feed(state, KEYS, &query.start, |scan, position, change| {
+        let (KEYS, Some(row), None) = (change.table, change.before, change.after) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        if !is_selected(query, change.key) {
+            return Ok(ControlFlow::Continue(()));
+        }
+
+        let part = match (row.lease(), state.get(KEYS, change.key)) {
+            (LeaseId::NONE, None) => Part::Missing,
+            (LeaseId::NONE, Some(_)) => Part::Present,
+            _ => Part::Leased,
+        };
+        scan.offer(position, change.key, part, || Ok(saved(change.key, row)))
+    })
+}
+
+/// The keys of a moment that have changed since.
+pub(super) fn from_history(reader: &Reader<'_>, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
+    permit_reading(reader, query)?;
+    let state = &reader.state;
     let revision = moment.revision(state, KEYS)?;
     let has_changed = |key: &[u8], row: &Row| state.get(KEYS, key).is_none_or(|now| now.modified() != row.modified());
     Ok(page(state, revision, query, has_changed))
@@ -37,7 +91,11 @@ pub(crate) fn from_backup(backup: &State, query: &SavedQuery) -> SavedPage {
 
 fn page(state: &State, revision: u64, query: &SavedQuery, is_wanted: impl Fn(&[u8], &Row) -> bool) -> SavedPage {
     let start = query.prefix.as_slice().max(&query.start);
-    let end = after_prefix(&query.prefix);
+    let end = if query.selection.is_exact {
+        Some(Bytes::from([&query.prefix[..], &[0]].concat()))
+    } else {
+        after_prefix(&query.prefix)
+    };
     let rows = state.range_at(KEYS, Included(start), end.as_deref().map_or(Unbounded, Excluded), revision);
     let mut rows = rows.expect("the history has the revision");
 
@@ -45,10 +103,8 @@ fn page(state: &State, revision: u64, query: &SavedQuery, is_wanted: impl Fn(&[u
     while let Some((key, row)) = rows.next()
         && page.reach(key).is_continue()
     {
-        match (is_wanted(key, row), row.lease()) {
-            (true, LeaseId::NONE) => {
-                page.push(Saved { name: key.into(), value: row.value().into(), ..Saved::default() });
-            }
+        match (is_selected(query, key) && is_wanted(key, row), row.lease()) {
+            (true, LeaseId::NONE) => page.push(saved(key, row)),
             (true, _) => page.leased += 1,
             (false, _) => {}
         }

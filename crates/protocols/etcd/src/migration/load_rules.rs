@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use frontend::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;
-use frontend::view::browser::restore::{SavedPage, SavedQuery};
+use frontend::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use prost::Message as _;
 use state::{State, TableId, TableSpec};
 
@@ -40,6 +40,10 @@ impl LoadRules for EtcdLoadRules {
         let loaded = Settings::decode(loaded.unwrap_or_default()).ok()?;
         let revision = present.revision.max(loaded.revision).saturating_add(1);
         Some(Settings { revision, ..loaded }.encode_to_vec())
+    }
+
+    fn item_format(&self) -> Option<&'static dyn ItemFormat> {
+        Some(&crate::browser::restore::KeyFormat)
     }
 
     fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {

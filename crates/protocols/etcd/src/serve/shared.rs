@@ -59,6 +59,11 @@ impl Credentials {
         Credentials::shown(request.metadata().as_ref(), request.extensions().get())
     }
 
+    /// Those of an operator who restores keys.
+    pub(crate) fn of_root() -> Credentials {
+        Credentials { token: None, certified: Some(crate::auth::ROOT.to_owned()) }
+    }
+
     /// Those of a login to the console.
     ///
     /// # Errors

@@ -4,6 +4,8 @@
 
 mod accounts;
 mod configs;
+pub(crate) mod file;
+mod folder;
 mod history;
 mod labels;
 mod locks;
@@ -16,6 +18,7 @@ mod tasks;
 mod tree;
 
 use frontend::BoxFuture;
+use frontend::view::browser::deleted::DeletedScan;
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     self, BrowseError, BrowseErrorKind, BrowseResult, Change, Collection, Entry, History, HistoryQuery, ItemClients,
@@ -44,6 +47,7 @@ const COLLECTIONS: &[Collection] = &[
     Collection {
         has_history: true,
         lists_deleted: true,
+        can_delete_folders: true,
         can_restore: true,
         create_hint: Some(Text::new(
             "NAMESPACE/GROUP/DATAID, such as public/DEFAULT_GROUP/app.yaml",
@@ -204,6 +208,22 @@ impl Browser for Shared {
         restore::from_history(self, &identify(self, caller)?, moment, query)
     }
 
+    fn current(&self, caller: &browser::Caller, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        restore::current(self, &identify(self, caller)?, query)
+    }
+
+    fn deleted(&self, caller: &browser::Caller, query: &SavedQuery, scan: &mut DeletedScan) -> BrowseResult<()> {
+        restore::deleted(self, &identify(self, caller)?, query, scan)
+    }
+
+    fn count(&self, caller: &browser::Caller, collection: &str, folder: &[u8]) -> BrowseResult<u64> {
+        let caller = identify(self, caller)?;
+        if collection != CONFIGURATIONS {
+            return Err(BrowseError::unsupported_in(COLLECTIONS, collection, "deleting a folder"));
+        }
+        Ok(folder::keys(self, &caller, folder)?.len() as u64)
+    }
+
     fn compare(&self, caller: &browser::Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {
         let caller = identify(self, caller)?;
         items.iter().map(|item| restore::compare(self, &caller, item)).collect()
@@ -292,6 +312,9 @@ impl Browser for Shared {
                 }
                 (CONFIGURATIONS, Change::Delete { name, expected }) => {
                     configs::delete(self, &caller, &name, &expected).await
+                }
+                (CONFIGURATIONS, Change::DeleteFolder { folder, count }) => {
+                    folder::delete(self, &caller, &folder, count).await
                 }
                 (SERVICES, Change::Act { name, action, argument, .. }) => {
                     naming::act_in_service(self, &caller, &name, &action, &argument).await

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use frontend::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;
-use frontend::view::browser::restore::{SavedPage, SavedQuery};
+use frontend::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use state::{LeaseId, State, TableId};
 
 use crate::tables::accounts::{ACCOUNTS, ADMINISTRATOR, user_key};
@@ -44,6 +44,10 @@ impl LoadRules for Loading {
             _ => false,
         };
         stays.then(|| present.to_vec())
+    }
+
+    fn item_format(&self) -> Option<&'static dyn ItemFormat> {
+        Some(&crate::browser::file::ConfigFormat)
     }
 
     fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {

@@ -1,7 +1,9 @@
 //! Browsing and editing of nodes and sessions for the console, with the ACL checks of the client port. Knows no page.
 
 mod change;
+mod deleted;
 mod feed;
+pub(crate) mod file;
 mod folder;
 mod history;
 mod list;
@@ -17,6 +19,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use frontend::BoxFuture;
+use frontend::view::browser::deleted::DeletedScan;
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
     BrowseError, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery, Listing, Login, Query,
@@ -127,6 +130,14 @@ impl Browser for ZooKeeperBrowser {
 
     fn saved(&self, caller: &Caller, moment: Moment, query: &SavedQuery) -> BrowseResult<SavedPage> {
         self.with_rights(caller, |rights| saved::from_history(rights, moment, query))
+    }
+
+    fn current(&self, caller: &Caller, query: &SavedQuery) -> BrowseResult<SavedPage> {
+        self.with_rights(caller, |rights| saved::current(rights, query))
+    }
+
+    fn deleted(&self, caller: &Caller, query: &SavedQuery, scan: &mut DeletedScan) -> BrowseResult<()> {
+        self.with_rights(caller, |rights| deleted::offer_all(rights, query, scan))
     }
 
     fn compare(&self, caller: &Caller, items: &[Saved]) -> BrowseResult<Vec<Present>> {

@@ -15,7 +15,7 @@ use crate::wire::Access;
 use crate::wire::permission::{ADMIN, CREATE, DELETE, READ, WRITE};
 
 /// The permissions in the order and with the letters of `getAcl`.
-const LETTERS: [(i32, char); 5] = [(CREATE, 'c'), (DELETE, 'd'), (READ, 'r'), (WRITE, 'w'), (ADMIN, 'a')];
+pub(super) const LETTERS: [(i32, char); 5] = [(CREATE, 'c'), (DELETE, 'd'), (READ, 'r'), (WRITE, 'w'), (ADMIN, 'a')];
 
 /// Adds the columns of a node. They are empty for a caller that may not read it.
 /// With `with_deleted`, a node that had children is a parent too.

@@ -52,7 +52,7 @@ impl Details {
         writer.as_slice().to_vec()
     }
 
-    fn of(item: &Saved) -> BrowseResult<Details> {
+    pub(super) fn of(item: &Saved) -> BrowseResult<Details> {
         Details::decode(&item.details)
             .map_err(|_| BrowseError::new(BrowseErrorKind::Invalid, "invalid details of a node"))
     }

@@ -34,6 +34,11 @@ impl<'a> Rights<'a> {
         Tree(self.state)
     }
 
+    /// Whether the caller may do anything.
+    pub(super) fn is_super(&self) -> bool {
+        self.identities.iter().any(|identity| identity.scheme == auth::SUPER)
+    }
+
     /// Whether the ACL of a node grants one of the permissions.
     pub(super) fn may(&self, path: &str, permissions: i32) -> bool {
         self.cost.set(self.cost.get() + path.len());
@@ -81,8 +86,7 @@ impl<'a> Rights<'a> {
 
     /// Whether the caller may see the clients that a four-letter word shows.
     pub(super) fn may_see(&self, shared: &Shared, word: &str) -> bool {
-        let is_super = self.identities.iter().any(|identity| identity.scheme == auth::SUPER);
-        self.caller.is_operator || is_super || is_word_allowed(&shared.options, word)
+        self.caller.is_operator || self.is_super() || is_word_allowed(&shared.options, word)
     }
 
     /// The cost of the checks since the last call, for [`frontend::view::browser::Scan::charge`].

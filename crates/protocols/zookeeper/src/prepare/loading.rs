@@ -2,7 +2,7 @@
 
 use frontend::live::load::LoadRules;
 use frontend::view::browser::BrowseResult;
-use frontend::view::browser::restore::{SavedPage, SavedQuery};
+use frontend::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use state::{LeaseId, State, TableSpec};
 
 use super::{PROTOCOL, session};
@@ -30,6 +30,10 @@ impl LoadRules for Loading {
                 transaction.finish();
             }
         }
+    }
+
+    fn item_format(&self) -> Option<&'static dyn ItemFormat> {
+        Some(&crate::browser::file::NodeFormat)
     }
 
     fn saved(&self, backup: &State, query: &SavedQuery) -> BrowseResult<SavedPage> {

@@ -90,7 +90,7 @@ async fn walk(place: &Place, moment: Moment, writes: bool) -> Result<Tally, Refu
     let mut tally = Tally::default();
     let mut start = Some(Vec::new());
     while let Some(from) = start {
-        let query = SavedQuery { prefix: folder.to_vec(), start: from, overwrites: false };
+        let query = SavedQuery { prefix: folder.to_vec(), start: from, ..SavedQuery::default() };
         let page = saved(place, &caller, moment, query).await.map_err(refusal)?;
         start = page.next.map(|next| next.0);
         tally.leased += page.leased;

@@ -45,7 +45,7 @@ pub use send::{
 
 use super::{Stage, import_status};
 use crate::Dataset;
-use crate::view::browser::restore::{SavedPage, SavedQuery};
+use crate::view::browser::restore::{ItemFormat, SavedPage, SavedQuery};
 use crate::view::browser::{BrowseError, BrowseResult};
 
 /// Rows and leases that one request handles at most.
@@ -81,6 +81,11 @@ pub trait LoadRules: Send + Sync {
     /// The protocol restores no single items, or the prefix is invalid.
     fn saved(&self, _backup: &State, _query: &SavedQuery) -> BrowseResult<SavedPage> {
         Err(BrowseError::unsupported("restoring a folder"))
+    }
+
+    /// The form of its items in the files of `conclave data export`. `None` if it restores no single items.
+    fn item_format(&self) -> Option<&'static dyn ItemFormat> {
+        None
     }
 
     /// What the protocol's clients notice of a load, in sentences for the operator.

@@ -1,4 +1,4 @@
-//! Restore of the items below a prefix, from the history or from a backup. Knows no protocol and no page.
+//! Restore of the items below a prefix, from the history, a backup or a file. Knows no protocol and no page.
 //!
 //! A restore has three steps: a source lists [`Saved`] items, [`Browser::compare`] tells what each name holds now, and
 //! [`write_all`] writes the chosen ones as a client would. It deletes nothing.
@@ -56,6 +56,24 @@ impl Moment {
     }
 }
 
+/// The wanted part of the items below a prefix. By default, all of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// The prefix is the whole name of the only item.
+    pub is_exact: bool,
+    /// The whole name matches one of these, if there are any. `*` stands for any text.
+    pub patterns: Vec<String>,
+}
+
+impl Selection {
+    /// Whether it has an item below the prefix. `is_named`: the prefix is that item's whole name.
+    #[must_use]
+    pub fn has(&self, name: &[u8], is_named: bool) -> bool {
+        let matches = |pattern: &String| plumbing::pattern::matches(pattern, &String::from_utf8_lossy(name));
+        (is_named || !self.is_exact) && (self.patterns.is_empty() || self.patterns.iter().any(matches))
+    }
+}
+
 /// A request for one page of saved items.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SavedQuery {
@@ -65,6 +83,8 @@ pub struct SavedQuery {
     pub start: Vec<u8>,
     /// The restore replaces newer values too, so it also needs the old values of items that exist.
     pub overwrites: bool,
+    /// Other items are listed only as [parents](Saved::is_parent).
+    pub selection: Selection,
 }
 
 /// An item as it was.
@@ -126,7 +146,53 @@ impl Saved {
     }
 }
 
-/// One page of saved items, parents before their children. It may leave out items that have not changed since.
+/// Puts the items of all pages in order: parents first, and each name once, with its last value. Only needed parents stay.
+#[must_use]
+pub fn settle(mut items: Vec<Saved>) -> Vec<Saved> {
+    items.reverse();
+    items.sort_by(|one, other| (&one.name, one.is_parent).cmp(&(&other.name, other.is_parent)));
+    items.dedup_by(|later, earlier| later.name == earlier.name);
+
+    let wanted: Vec<&[u8]> = items.iter().filter(|item| !item.is_parent).map(|item| &item.name[..]).collect();
+    let has_wanted_below = |parent: &Saved| {
+        let folder = [&parent.name[..], b"/"].concat();
+        wanted.get(wanted.partition_point(|name| *name < &folder[..])).is_some_and(|name| name.starts_with(&folder))
+    };
+    let stays: Vec<bool> = items.iter().map(|item| !item.is_parent || has_wanted_below(item)).collect();
+    let mut stays = stays.into_iter();
+    items.retain(|_| stays.next() == Some(true));
+    items
+}
+
+/// The fields of a line in a file of items, beside its path and its value.
+pub type Properties = serde_json::Map<String, serde_json::Value>;
+
+/// A protocol's items in a file that people edit.
+pub trait ItemFormat: Sync {
+    /// Whether each name is a path that starts with a slash, and each item needs its parent.
+    fn is_tree(&self) -> bool {
+        false
+    }
+
+    /// The item's value, if it has one, and its [`Saved::details`] as fields. Usual ones are left out.
+    ///
+    /// # Errors
+    /// The details are not in the protocol's encoding.
+    fn describe<'a>(&self, item: &'a Saved) -> BrowseResult<(Option<&'a Binary>, Properties)> {
+        Ok((Some(&item.value), Properties::new()))
+    }
+
+    /// The reverse. It takes the fields that it knows out of `properties`.
+    ///
+    /// # Errors
+    /// A sentence, if the protocol would refuse the item.
+    fn parse(&self, name: Binary, value: Option<Binary>, properties: &mut Properties) -> Result<Saved, String>;
+
+    /// Completes the details that follow from other items of the file. They are [settled](settle).
+    fn link(&self, _items: &mut [Saved]) {}
+}
+
+/// One page of saved items. It may leave out items that have not changed since.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SavedPage {
     /// The items.
@@ -218,4 +284,29 @@ pub async fn write_all(
         batch_items = 2 * (restored + kept);
     }
     Ok(written)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settled_items_have_their_last_values_and_only_the_needed_parents() {
+        let item = |(name, value, is_parent): (&str, &str, bool)| Saved {
+            name: name.into(),
+            value: value.into(),
+            is_parent,
+            ..Saved::default()
+        };
+        let read = [
+            ("/a/b", "old", false),
+            ("/a/b", "new", false),
+            ("/a/b", "parent", true),
+            ("/a", "", true),
+            ("/c-d", "", false),
+            ("/c", "", true),
+        ];
+        let settled = [("/a", "", true), ("/a/b", "new", false), ("/c-d", "", false)];
+        assert_eq!(settle(read.map(item).to_vec()), settled.map(item));
+    }
 }

@@ -26,8 +26,8 @@ pub(crate) use self::names::{check_key, check_namespace};
 pub(crate) use self::read::{by_ids, count, detail, load, query};
 pub(crate) use self::search::{Found, Paging, Search, search};
 pub(crate) use self::write::{
-    Imported, KINDS, Publication, check_publication, import, publish, publish_if_unchanged, remove, remove_by_ids,
-    remove_if_unchanged, retention, stored_kind,
+    Imported, KINDS, Publication, check_publication, import, publish, publish_if_unchanged, remove, remove_all,
+    remove_by_ids, remove_if_unchanged, retention, stored_kind,
 };
 use super::{Caller, Refusals, Shared};
 use crate::auth::{Action, Resource, authorize};

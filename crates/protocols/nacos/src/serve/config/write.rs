@@ -265,7 +265,8 @@ pub(crate) async fn remove_by_ids(shared: &Shared, caller: &Caller, ids: &[u64])
     remove_all(shared, caller, &read::keys_of(&view, ids), &Variant::Formal, None).await
 }
 
-async fn remove_all(
+/// Deletes one variant of each configuration, in one transaction.
+pub(crate) async fn remove_all(
     shared: &Shared,
     caller: &Caller,
     keys: &[ConfigKey],

@@ -1,6 +1,7 @@
 //! Requests and replies of `conclave data`, as JSON. Knows no route and no terminal.
 
-use frontend::view::browser::restore::{Moment, Saved};
+use frontend::view::browser::deleted::{Deletions, Span};
+use frontend::view::browser::restore::{Moment, Saved, Selection};
 use frontend::view::{Binary, Fields};
 use plumbing::duration::go_milliseconds;
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,14 @@ pub enum Operation {
     BeginRestore,
     /// Gives a [`frontend::view::browser::restore::SavedPage`] of the history.
     Saved { start: Binary, moment: Moment, overwrites: bool },
+    /// The same for some of the items. An older member refuses it, and so cannot ignore the selection.
+    SavedSelection { start: Binary, moment: Moment, overwrites: bool, selection: Selection },
+    /// Gives such a page of the present items.
+    Export { start: Binary, selection: Selection },
+    /// Gives the [`DeletionsReply`].
+    Deletions { selection: Selection },
+    /// Gives such a page of the items that were deleted within the span.
+    Deleted { start: Binary, span: Span, selection: Selection },
     /// Gives a [`frontend::view::browser::restore::Present`] for each item.
     Compare { items: Vec<Saved> },
     /// Writes the first items, and gives a [`frontend::view::browser::restore::Written`].
@@ -62,6 +71,15 @@ impl Operation {
     pub fn is_repeatable(&self) -> bool {
         !matches!(self, Operation::Put { .. } | Operation::Delete | Operation::DeleteFolder { .. })
     }
+}
+
+/// The deletions in the history.
+#[derive(Serialize, Deserialize)]
+pub struct DeletionsReply {
+    /// Their groups.
+    pub deletions: Deletions,
+    /// The folder or the URL of the member's continuous backup.
+    pub backup: Option<String>,
 }
 
 /// One page of a list.

@@ -1,10 +1,10 @@
 //! The route of `conclave data`. Each request gets a session of its own, and then passes the checks, calls and audit lines of the pages.
 
 pub mod messages;
+mod undo;
 
 use std::sync::Arc;
 
-use admin::Role;
 use axum::Router;
 use axum::body::to_bytes;
 use axum::extract::{Request as HttpRequest, State};
@@ -13,14 +13,13 @@ use axum::response::{IntoResponse as _, Json, Response};
 use axum::routing::post;
 use frontend::audit::{Kind as AuditKind, Outcome};
 use frontend::view::Binary;
-use frontend::view::browser::restore::{Present, SavedQuery};
+use frontend::view::browser::restore::{SavedQuery, Selection};
 use frontend::view::browser::{
     BrowseError, BrowseErrorKind, Change, Grouping, HistoryQuery, Listing, Query, Row, RowKind,
 };
 
 use self::messages::{Item, Kind, Operation, Page, Request, Version};
 use super::place::{Place, meaning};
-use super::restore;
 use crate::query::Link;
 use crate::words::Language;
 use crate::{Console, Context, Refusal, html, login};
@@ -102,7 +101,7 @@ async fn serve(context: &mut Context, caller: &admin::Caller, request: Request) 
     }
     let base = super::protocol::Protocol::of(context.clone())?.base();
     context.session = login::session_of_command(context, caller, base.name).await?;
-    let place = Place::of(context.clone())?;
+    let place = place_of(context)?;
     place.caller()?;
 
     let member = context.admin().handle().ok_or(Refusal::Starting)?;
@@ -112,14 +111,30 @@ async fn serve(context: &mut Context, caller: &admin::Caller, request: Request) 
 
     let root = place.collection.separator.filter(|root| place.collection.is_rooted && name.first() != Some(root));
     let name: Vec<u8> = root.into_iter().chain(name.0).collect();
-    perform(&place, caller.role, name, operation).await
+    perform(&place, caller, name, operation).await
 }
 
-async fn perform(place: &Place, role: Role, name: Vec<u8>, operation: Operation) -> Reply {
+/// The refusal of an unknown collection lists the others.
+fn place_of(context: &Context) -> Result<Place, Failure> {
+    let protocol = super::protocol::Protocol::of(context.clone())?;
+    if let Some(asked) = context.query.text("collection")
+        && let Ok(Some(browser)) = context.admin().browser(protocol.name())
+    {
+        let names: Vec<&str> = browser.collections().iter().map(|collection| collection.name).collect();
+        if !names.contains(&asked) {
+            let sentence = format!("unknown collection {}: use one of {}", html::visible(asked), names.join(", "));
+            return Err(Failure(StatusCode::BAD_REQUEST, sentence));
+        }
+    }
+    Ok(Place::of(context.clone())?)
+}
+
+async fn perform(place: &Place, caller: &admin::Caller, name: Vec<u8>, operation: Operation) -> Reply {
     match operation {
         Operation::List { start, is_recursive, with_deleted } => {
             let with_deleted = with_deleted && place.collection.lists_deleted;
             let query = Query { start: start.0, is_flat: is_recursive, with_deleted, ..Query::default() };
+            let name = if is_recursive { name } else { folder_if_parent(place, name).await? };
             let listing = list(place, name, query).await?;
             reply(Page { rows: listing.rows.into_iter().map(item_of).collect(), next: listing.next.map(Binary) })
         }
@@ -147,22 +162,46 @@ async fn perform(place: &Place, role: Role, name: Vec<u8>, operation: Operation)
             reply(place.change(place.changing_caller()?, "delete folder", &folder, change).await?)
         }
 
-        Operation::BeginRestore => reply(restorer(place).map(|_| place.context().admin().body_bytes_max(role))?),
+        Operation::BeginRestore => undo::begin(place, caller),
         Operation::Saved { start, moment, overwrites } => {
-            let query = SavedQuery { prefix: name, start: start.0, overwrites };
-            reply(restore::saved(place, &restorer(place)?, moment, query).await?)
+            let query = SavedQuery { overwrites, ..query(name, start, Selection::default()) };
+            undo::saved(place, caller, moment, query).await
         }
-        Operation::Compare { items } => {
-            let compared = restore::compare(place, &restorer(place)?, items).await?;
-            reply(compared.into_iter().map(|(_, present)| present).collect::<Vec<Present>>())
+        Operation::SavedSelection { start, moment, overwrites, selection } => {
+            undo::saved(place, caller, moment, SavedQuery { overwrites, ..query(name, start, selection) }).await
         }
-        Operation::Restore { items } => reply(restore::write(place, &restorer(place)?, items).await?),
+        Operation::Export { start, selection } => undo::export(place, caller, query(name, start, selection)).await,
+        Operation::Deletions { selection } => {
+            undo::groups(place, caller, query(name, Binary::default(), selection)).await
+        }
+        Operation::Deleted { start, span, selection } => {
+            undo::page(place, caller, span, query(name, start, selection)).await
+        }
+        Operation::Compare { items } => undo::compare(place, caller, items).await,
+        Operation::Restore { items } => undo::write(place, caller, items).await,
     }
+}
+
+fn query(prefix: Vec<u8>, start: Binary, selection: Selection) -> SavedQuery {
+    SavedQuery { prefix, start: start.0, overwrites: false, selection }
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "it ends each branch of a function that can fail")]
 fn reply(value: impl serde::Serialize) -> Reply {
     Ok(Json(value).into_response())
+}
+
+/// In a tree, the name of an item with children stands for their folder.
+async fn folder_if_parent(place: &Place, mut name: Vec<u8>) -> Result<Vec<u8>, Failure> {
+    if let Some(separator) = place.collection.separator
+        && place.collection.is_rooted
+        && name.last() != Some(&separator)
+        && let Ok(Some(entry)) = place.find(&place.caller()?, &name).await
+        && entry.is_parent
+    {
+        name.push(separator);
+    }
+    Ok(name)
 }
 
 /// One page of the names that start with `prefix`.
@@ -259,11 +298,4 @@ async fn count(place: &Place, name: Vec<u8>) -> Result<u64, Failure> {
     let caller = place.changing_caller()?;
     let folder = folder_of(place, name)?;
     Ok(place.call(move |browser, collection| browser.count(&caller, collection, &folder)).await?)
-}
-
-fn restorer(place: &Place) -> Result<frontend::view::browser::Caller, Failure> {
-    if !place.collection.can_restore {
-        return Err(BrowseError::unsupported("restoring a folder").into());
-    }
-    Ok(place.changing_caller()?)
 }
