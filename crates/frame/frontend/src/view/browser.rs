@@ -103,6 +103,22 @@ pub trait Browser: Send + Sync {
         Ok(Entry::default())
     }
 
+    /// Refuses a [`Change::Put`] that [`Browser::change`] would refuse in this member's state, apart from its version.
+    fn check_put(&self, _caller: &Caller, _collection: &str, _name: &[u8], _value: &[u8]) -> BrowseResult<()> {
+        Ok(())
+    }
+
+    /// Makes a [`Change::Put`] that also gives the item the [`Version::value_type`] of an older version.
+    fn put_with_type<'a>(
+        &'a self,
+        caller: &'a Caller,
+        collection: &'a str,
+        put: Change,
+        _value_type: Option<String>,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        self.change(caller, collection, put)
+    }
+
     /// Checks that the caller may read all items below a folder. A [`crate::Service`] asks this before it shows its data.
     fn check_folder(&self, _caller: &Caller, _collection: &str, _folder: &[u8]) -> BrowseResult<()> {
         Err(BrowseError::unsupported("checking a folder"))
@@ -247,7 +263,7 @@ pub struct Collection {
     pub can_delete_folders: bool,
     /// [`Browser::restore`] and its sources work. A protocol has at most one such collection.
     pub can_restore: bool,
-    /// All names start with the separator, so a command line may leave it out.
+    /// All names start with the separator, so a command line may leave it out. Each folder is an item too.
     pub is_rooted: bool,
     /// The word for its top folders, such as "Namespace". The console offers them as a choice, and lists all items below one together.
     pub top_folders: Option<Text>,

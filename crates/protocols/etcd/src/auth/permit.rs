@@ -127,13 +127,18 @@ pub(crate) fn lease_keys(state: &State, caller: &Caller, lease: i64, access: Acc
 /// # Errors
 /// As [`keys`], but a user without permissions gets no interval.
 pub(crate) fn readable(state: &State, caller: &Caller, prefix: &[u8]) -> Result<Vec<Interval>, Refusal> {
+    allowed(state, caller, prefix, Access::Read)
+}
+
+/// As [`readable`], for either access.
+pub(crate) fn allowed(state: &State, caller: &Caller, prefix: &[u8], access: Access) -> Result<Vec<Interval>, Refusal> {
     let limit = after_prefix(prefix);
     let user = if accounts::enabled(state) { Some(user_for_keys(state, caller)?) } else { None };
     let Some(user) = user.filter(|user| !user.is_root) else {
         return Ok(vec![(Bytes::copy_from_slice(prefix), limit)]);
     };
 
-    let within_prefix = user.keys(Access::Read).intervals().filter_map(|(start, end)| {
+    let within_prefix = user.keys(access).intervals().filter_map(|(start, end)| {
         let start = start.max(prefix);
         let end = end.into_iter().chain(limit.as_deref()).min();
         end.is_none_or(|end| start < end).then(|| (Bytes::copy_from_slice(start), end.map(Bytes::copy_from_slice)))

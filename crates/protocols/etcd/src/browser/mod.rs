@@ -182,6 +182,18 @@ impl Browser for EtcdBrowser {
         }
     }
 
+    fn check_put(&self, caller: &Caller, collection: &str, name: &[u8], _: &[u8]) -> BrowseResult<()> {
+        let reader = self.key_reader(caller, collection, "this change")?;
+        if name.is_empty() {
+            return Err(crate::error::Refusal::EmptyKey.into());
+        }
+        // The comparison of the version reads the key.
+        for access in [Access::Read, Access::Write] {
+            permit::keys(&reader.state, &reader.caller, name, &[], access)?;
+        }
+        Ok(())
+    }
+
     fn check_folder(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<()> {
         let reader = self.key_reader(caller, collection, "checking a folder")?;
         let start = Bytes::copy_from_slice(folder);
@@ -229,8 +241,13 @@ impl Browser for EtcdBrowser {
         })
     }
 
-    fn folder(&self, caller: &Caller, collection: &str, _: &[u8]) -> BrowseResult<Folder> {
+    fn folder(&self, caller: &Caller, collection: &str, folder: &[u8]) -> BrowseResult<Folder> {
         match collection {
+            KEYS => {
+                let reader = self.reader(caller)?;
+                let writable = permit::allowed(&reader.state, &reader.caller, folder, Access::Write)?;
+                Ok(Folder { is_read_only: writable.is_empty(), ..Folder::default() })
+            }
             USERS | ROLES => Ok(administration::folder(&self.reader(caller)?, collection)),
             _ => Ok(Folder::default()),
         }

@@ -266,21 +266,38 @@ pub(super) fn invalid_name() -> BrowseError {
     invalid("invalid name: use NAMESPACE/GROUP/DATAID")
 }
 
-/// Publishes a content. The variant keeps its details, and a deleted one gets those of the version that is restored.
+/// Publishes a content, with the type `kind` if there is one.
 pub(super) async fn put(
     shared: &Shared,
     caller: &Caller,
     name: &[u8],
     value: Vec<u8>,
     expected: Option<String>,
+    kind: Option<String>,
 ) -> BrowseResult<()> {
     // A configuration that has only beta or tagged variants has the empty version.
     let expected = expected.filter(|md5| !md5.is_empty());
-    let Target { key, variant, view, current } = Target::checked(shared, caller, name, expected.as_deref()).await?;
+    let target = Target::checked(shared, caller, name, expected.as_deref()).await?;
+    let mut publication = shared.passes.run(move || publication(target, value)).await??;
+    publication.cas_md5 = expected.unwrap_or_default();
+    publication.details.kind = kind.unwrap_or(publication.details.kind);
+    Ok(config::publish_if_unchanged(shared, caller, publication).await?)
+}
+
+/// The checks of [`put`], on this member's state.
+pub(super) fn check_put(shared: &Shared, caller: &Caller, name: &[u8], value: &[u8]) -> BrowseResult<()> {
+    let view = caller.member.view();
+    let (key, variant) = parse(&view, name).ok_or_else(invalid_name)?;
+    admit(shared, caller, Action::Write, &key)?;
+    let current = rows::config(&view, &key, &variant);
+    let publication = publication(Target { key, variant, view, current }, value.to_vec())?;
+    Ok(config::check_publication(&shared.settings.config, &publication)?)
+}
+
+/// The variant keeps its details, and a deleted one gets those of the version that is restored. It reads the history.
+fn publication(Target { key, variant, view, current }: Target, value: Vec<u8>) -> BrowseResult<Publication> {
     let content = String::from_utf8(value).map_err(|_| invalid("the content is not UTF-8: Nacos stores only text"))?;
-    let searched = (key.clone(), variant.clone());
-    let md5 = md5_of(&content);
-    let restored = shared.passes.run(move || history::with_md5(&view, &searched.0, &searched.1, &md5)).await?;
+    let restored = history::with_md5(&view, &key, &variant, &md5_of(&content));
     if restored.is_none() && current.as_ref().is_some_and(is_encrypted) {
         return Err(invalid(
             "a client has encrypted this configuration: publish it with that client, or restore a version",
@@ -300,10 +317,8 @@ pub(super) async fn put(
         }
         Variant::Beta | Variant::Formal => String::new(),
     };
-    let cas_md5 = expected.unwrap_or_default();
     let source_user = AUTHOR.to_owned();
-    let publication = Publication { key, content, details, tag, beta_addresses, cas_md5, source_user };
-    Ok(config::publish_if_unchanged(shared, caller, publication).await?)
+    Ok(Publication { key, content, details, tag, beta_addresses, cas_md5: String::new(), source_user })
 }
 
 /// The type that the end of a data ID suggests. An unknown type becomes `text`.

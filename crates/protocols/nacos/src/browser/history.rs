@@ -69,14 +69,14 @@ impl Step<'_> {
     }
 
     fn version(&self) -> Version {
-        let (time, author, value) = if let Source::Deletion(row) = self.source {
+        let (time, author, value, value_type) = if let Source::Deletion(row) = self.source {
             let deletion: configs::Version = decode(row);
-            (deletion.time_milliseconds, deletion.author, None)
+            (deletion.time_milliseconds, deletion.author, None, None)
         } else {
             let config = self.config().unwrap_or_default();
-            (config.modified_milliseconds, config.author, Some(config.content.into_bytes()))
+            (config.modified_milliseconds, config.author, Some(config.content.into_bytes()), Some(config.details.kind))
         };
-        Version::new(self.id.to_string(), Some(time), value)
+        Version { value_type, ..Version::new(self.id.to_string(), Some(time), value) }
             .field("author", optional(&author.user))
             .field("author_address", optional(&author.address))
             .field("md5", optional(&self.md5))

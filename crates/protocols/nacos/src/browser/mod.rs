@@ -173,6 +173,28 @@ impl Browser for Shared {
         Ok(Entry { subject: subjects::of_item(collection, name), ..entry })
     }
 
+    fn check_put(&self, caller: &browser::Caller, collection: &str, name: &[u8], value: &[u8]) -> BrowseResult<()> {
+        if collection != CONFIGURATIONS {
+            return Err(BrowseError::unsupported_in(COLLECTIONS, collection, "this change"));
+        }
+        configs::check_put(self, &identify(self, caller)?, name, value)
+    }
+
+    fn put_with_type<'a>(
+        &'a self,
+        caller: &'a browser::Caller,
+        collection: &'a str,
+        put: Change,
+        value_type: Option<String>,
+    ) -> BoxFuture<'a, BrowseResult<()>> {
+        match (collection, put) {
+            (CONFIGURATIONS, Change::Put { name, value, expected }) => Box::pin(async move {
+                configs::put(self, &identify(self, caller)?, &name, value, expected, value_type).await
+            }),
+            (_, other) => self.change(caller, collection, other),
+        }
+    }
+
     fn display_name(&self, caller: &browser::Caller, _collection: &str, folder: &[u8]) -> Option<String> {
         let id = std::str::from_utf8(folder).ok()?.strip_suffix('/')?;
         namespaces::display_name(&identify(self, caller).ok()?.member.view(), id)
@@ -308,7 +330,7 @@ impl Browser for Shared {
             let caller = identify(self, caller)?;
             match (collection, change) {
                 (CONFIGURATIONS, Change::Put { name, value, expected }) => {
-                    configs::put(self, &caller, &name, value, expected).await
+                    configs::put(self, &caller, &name, value, expected, None).await
                 }
                 (CONFIGURATIONS, Change::Delete { name, expected }) => {
                     configs::delete(self, &caller, &name, &expected).await

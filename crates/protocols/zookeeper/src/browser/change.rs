@@ -136,6 +136,25 @@ fn plan(rights: &Rights<'_>, change: &Change, limit: usize) -> BrowseResult<Plan
     Ok(Plan::Request(kind, body))
 }
 
+/// The refusal that the leader would give for a new value of a node, or for a new node.
+pub(super) fn check_put(rights: &Rights<'_>, caller: &Caller, name: &[u8]) -> BrowseResult<()> {
+    let path = valid_path(name)?;
+    let refuse = |kind, code: Code| Err(refusal(caller, kind, code.number()));
+    if rights.tree().node(path).is_some() {
+        return if rights.may(path, permission::WRITE) { Ok(()) } else { refuse(Kind::SetData, Code::NoAuth) };
+    }
+
+    first_access(rights, path)?;
+    if !rights.may_at_parent(path, permission::CREATE) {
+        return refuse(Kind::Create, Code::NoAuth);
+    }
+    let parent = path::split(path).and_then(|(parent, _)| rights.tree().node(parent));
+    if parent.is_some_and(|parent| parent.owner() != state::LeaseId::NONE) {
+        return refuse(Kind::Create, Code::NoChildrenForEphemerals);
+    }
+    Ok(())
+}
+
 pub(super) fn check_size(body_bytes: usize, limit: usize) -> BrowseResult<()> {
     let bytes = RequestHeader::BYTES + body_bytes;
     if bytes > limit {

@@ -22,7 +22,7 @@ use frontend::BoxFuture;
 use frontend::view::browser::deleted::DeletedScan;
 use frontend::view::browser::restore::{Moment, Present, Saved, SavedPage, SavedQuery};
 use frontend::view::browser::{
-    BrowseError, BrowseResult, Caller, Change, Collection, Entry, History, HistoryQuery, Listing, Login, Query,
+    BrowseError, BrowseResult, Caller, Change, Collection, Entry, Folder, History, HistoryQuery, Listing, Login, Query,
     readable_state,
 };
 use frontend::view::{Browser, ResourceKind, Text};
@@ -108,6 +108,16 @@ impl Browser for ZooKeeperBrowser {
             SESSIONS => sessions::read(&self.0, rights, name),
             _ => Err(BrowseError::not_found("collection")),
         })
+    }
+
+    fn folder(&self, caller: &Caller, _: &str, folder: &[u8]) -> BrowseResult<Folder> {
+        self.with_rights(caller, |rights| Ok(node::folder(rights, folder)))
+    }
+
+    fn check_put(&self, caller: &Caller, collection: &str, name: &[u8], value: &[u8]) -> BrowseResult<()> {
+        require_znodes(collection, "changing data")?;
+        change::check_size(name.len() + value.len(), self.0.options.listener.max_request_bytes)?;
+        self.with_rights(caller, |rights| change::check_put(rights, caller, name))
     }
 
     fn ending_effect(&self) -> Option<Text> {

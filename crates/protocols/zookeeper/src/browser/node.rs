@@ -1,7 +1,7 @@
 //! Details of one node: its numbers, data, ACL, owner and watchers.
 
 use frontend::view::Text;
-use frontend::view::browser::{BrowseError, BrowseResult, Entry, Row, RowKind, Table};
+use frontend::view::browser::{BrowseError, BrowseResult, Entry, Folder, Row, RowKind, Table};
 use state::LeaseId;
 
 use super::rights::Rights;
@@ -44,7 +44,7 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
         value: Some(tree.data(path, &node).unwrap_or_default().into_owned()),
         version: hexadecimal(stat.modified_zxid),
         can_put: rights.may(path, WRITE),
-        can_delete: stat.children == 0 && !path::is_built_in(path) && rights.may_at_parent(path, DELETE),
+        can_delete: !path::is_built_in(path) && rights.may_at_parent(path, DELETE),
         subject: owner.map(subject),
         is_subject_hidden: !rights.may_see(shared, "dump"),
         ..Entry::of(describe(rights, path, false, Row::new(path)))
@@ -62,6 +62,15 @@ pub(super) fn read(shared: &Shared, rights: &Rights<'_>, path: &str) -> BrowseRe
     entry.tables.extend(owner.and_then(|owner| sessions::owner(shared, rights, owner)));
     entry.tables.extend(sessions::watchers(shared, rights, path));
     Ok(entry)
+}
+
+/// The folder of a node's children. That of a deleted node is not read-only, because a restore can fill it.
+pub(super) fn folder(rights: &Rights<'_>, folder: &[u8]) -> Folder {
+    let name = String::from_utf8_lossy(folder.strip_suffix(b"/").unwrap_or(folder));
+    let path = path::canonical(&name);
+    let node = path::validate(path).ok().and_then(|()| rights.tree().node(path));
+    let is_read_only = node.is_some_and(|node| node.owner() != LeaseId::NONE || !rights.may(path, CREATE | DELETE));
+    Folder { is_read_only, ..Folder::default() }
 }
 
 /// Built-in nodes have no time.

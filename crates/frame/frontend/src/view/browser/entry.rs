@@ -23,7 +23,7 @@ pub struct Entry {
     pub version: String,
     /// The caller may make a [`super::Change::Put`].
     pub can_put: bool,
-    /// The caller may make a [`super::Change::Delete`].
+    /// The caller may make a [`super::Change::Delete`], once the item has no children.
     pub can_delete: bool,
     /// The item needs attention. One of its fields says why.
     pub severity: Option<Severity>,
@@ -176,6 +176,8 @@ pub struct Version {
     pub unix_milliseconds: Option<u64>,
     /// The value after the change. `None` if the change deleted the item.
     pub value: Option<Vec<u8>>,
+    /// The [`Entry::value_type`] of that value.
+    pub value_type: Option<String>,
     /// Its details, such as the author.
     pub fields: Fields,
 }
@@ -184,7 +186,7 @@ impl Version {
     /// A version without fields.
     #[must_use]
     pub fn new(id: String, unix_milliseconds: Option<u64>, value: Option<Vec<u8>>) -> Version {
-        Version { id, unix_milliseconds, value, fields: Fields::default() }
+        Version { id, unix_milliseconds, value, value_type: None, fields: Fields::default() }
     }
 
     /// Adds a field. Its name is in snake case, with the unit.

@@ -261,7 +261,9 @@ impl<'a> Scan<'a> {
 
     fn matches(&mut self, name: &[u8], value: &[u8]) -> bool {
         let (Some(pattern), Some(search)) = (&mut self.pattern, &self.query.search) else { return true };
-        let name = &name[self.query.folder.len()..];
+        // A text with a separator may be a whole path. A plain word that is part of the folder's name would match every item.
+        let is_path = self.query.folder.last().is_some_and(|separator| search.text.contains(separator));
+        let name = if is_path { name } else { &name[self.query.folder.len()..] };
         let value = if search.in_values { value } else { &[] };
         self.bytes_read = self.bytes_read.saturating_add(name.len() + value.len());
         pattern.is_in(name) || pattern.is_in(value)

@@ -96,8 +96,8 @@ const USER: Text = Text::new("User", "用户名");
 const ROLE: Text = Text::new("Role", "角色名");
 const NO_PASSWORD: &str = "no_password";
 const NOT_ENFORCED: Text = Text::new(
-    "Authentication is off, so every client has all rights. `etcdctl auth enable` turns it on.",
-    "鉴权未开启，所有客户端都拥有全部权限。可运行 `etcdctl auth enable` 开启。",
+    "Authentication is off, so every client has all rights. To turn it on, create the user root, and run `etcdctl auth enable`.",
+    "鉴权未开启，所有客户端都拥有全部权限。如需开启，请先创建用户 root，再运行 `etcdctl auth enable`。",
 );
 pub(super) const ALL_RIGHTS: Text = Text::new(
     "The role root has all rights, and can change the cluster's members.",

@@ -256,7 +256,7 @@ async fn history(place: &Place, query: HistoryQuery) -> Result<Page<Version>, Fa
     let caller = place.value_caller()?;
     let history = place.call(move |browser, collection| browser.history(&caller, collection, &query)).await?;
     let rows = history.versions.into_iter().map(|version| {
-        let frontend::view::browser::Version { id, unix_milliseconds, value, fields } = version;
+        let frontend::view::browser::Version { id, unix_milliseconds, value, fields, .. } = version;
         Version { id, unix_milliseconds, value: value.map(Binary), fields }
     });
     Ok(Page { rows: rows.collect(), next: history.next.map(Binary::from) })
