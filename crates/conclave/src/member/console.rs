@@ -1,12 +1,26 @@
-//! Checks and configuration file for a member that the console adds. They are those of `conclave member add --config`.
+//! Checks and configuration file for a member that the console adds. They include those of `conclave member add --config`.
 
-use admin::{MemberLine, MembersReport, Order, Template};
+use std::net::IpAddr;
+
+use admin::{ADMIN, MemberLine, MembersReport, Order, Template};
+use plumbing::address::{bare, host_part};
 
 use super::{show, template};
 use crate::config::{Configuration, PEER, ports};
 
 /// The end of the keys whose value is the hash of a password. All other secrets are in files of their own.
 const HASH: &str = "_digest";
+
+/// The sentence for an admin address that a listed member has. Members on different hosts may have the same one on loopback.
+fn taken_admin_address(members: &[MemberLine], peer: &str, admin: &str) -> Option<String> {
+    let host = bare(host_part(admin));
+    let is_local =
+        host == "localhost" || host.parse().is_ok_and(|host: IpAddr| host.is_loopback() || host.is_unspecified());
+    let mut neighbours = members.iter().filter(|member| !is_local || host_part(&member.peer) == host_part(peer));
+    let owner =
+        neighbours.find(|member| member.peer == admin || member.client.values().any(|address| address == admin))?;
+    Some(format!("{ADMIN} = {admin:?} is an address of the member {}: use another one", owner.name))
+}
 
 impl Template for Configuration {
     fn conflicts(&self, members: &[MemberLine], order: &Order) -> Vec<String> {
@@ -17,6 +31,7 @@ impl Template for Configuration {
                 let problem = settings::check_address(address).err();
                 found.extend(problem.map(|problem| format!("{port} = {address:?} {problem}")));
             }
+            found.extend(client.get(ADMIN).and_then(|admin| taken_admin_address(members, peer, admin)));
         }
         if found.is_empty() { template::new_conflicts(&ports().collect::<Vec<_>>(), members, order) } else { found }
     }

@@ -184,7 +184,8 @@ impl Admin {
     /// [`Failed::Outdated`], or an error of `POST /members`.
     pub async fn order_previewed(&self, member: &Handle, order: Order, seen: &str) -> Result<MembersReport, Failed> {
         let _only = self.ordering.try_lock().map_err(|_| Refused::ChangeInFlight)?;
-        let members = member.members().await?;
+        // Nothing is submitted yet, so the outcome is known.
+        let members = member.members().await.map_err(|failure| Failure::NotApplied(failure.reason().clone()))?;
         if stamp(&members) != seen {
             return Err(Failed::Outdated);
         }

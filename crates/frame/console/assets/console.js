@@ -1,4 +1,4 @@
-// Script of the console: live regions, ages, the values of charts, copy buttons and keyboard shortcuts.
+// Script of the console: live regions, ages, the values of charts, copy buttons, keyboard shortcuts and the guards of forms.
 // Every page works without it. It has no texts: the server puts them into attributes, in the page's language.
 
 const POLL_MILLISECONDS = 5000;
@@ -150,6 +150,8 @@ class Connection {
   heard = 0;
   /** The page counts as outdated from this time on. */
   deadline = 0;
+  /** The last poll has got a page of the console, but none with figures. */
+  isRefused = false;
 
   /** Follows the page while its tab is visible: a browser allows only six connections to one host. */
   constructor(/** @type {HTMLElement} */ badge, /** @type {HTMLElement} */ warning) {
@@ -196,6 +198,7 @@ class Connection {
     }
     // An event that arrived meanwhile is newer.
     if (this.updated > started) return;
+    this.isRefused = page.includes('<main id="content"');
     if (page.includes("<c-live ")) this.receive(page, this.patience + POLL_MILLISECONDS + GRACE_MILLISECONDS);
     else this.deadline = 0;
   }
@@ -203,6 +206,7 @@ class Connection {
   /** Takes the regions in `html`. They count as current for `milliseconds`. */
   receive(/** @type {string} */ html, /** @type {number} */ milliseconds) {
     this.updated = Date.now();
+    this.isRefused = false;
     this.deadline = this.updated + milliseconds;
     for (const fresh of new DOMParser().parseFromString(html, "text/html").querySelectorAll("c-live")) {
       const region = document.getElementById(fresh.id);
@@ -230,7 +234,9 @@ class Connection {
     document.body.classList.toggle("stale", isStale);
     this.badge.dataset.tone = isPaused ? "unknown" : "well";
     setText(this.badge, isStale ? "" : this.badge.dataset[isPaused ? "paused" : "live"]);
-    setText(this.warning, isStale ? this.warning.dataset.text?.replace("#", time) : "");
+    const { silent, text = "" } = this.warning.dataset;
+    setText(this.warning, isStale ? `${this.isRefused ? "" : silent} ${text.replace("#", time)}` : "");
+    document.getElementById("other-consoles")?.toggleAttribute("hidden", !isStale || this.isRefused);
   }
 }
 
@@ -300,21 +306,66 @@ function dropDrafts(/** @type {boolean} */ isLogout) {
   }
 }
 
+/** Asks before a logout that would discard a draft. */
+function mayLogOut(/** @type {HTMLElement} */ button) {
+  try {
+    return !Object.keys(localStorage).some((key) => key.startsWith("conclave-draft ")) || confirm(button.dataset.ask);
+  } catch {
+    // A browser without storage has no drafts.
+    return true;
+  }
+}
+
+/** The form of the page's content that is being sent. @type {Element | null} */
+let sending = null;
+
+/** Tells whether leaving would lose the text of a field that the server has marked. `editor.js` guards a page with a draft. */
+function hasTypedText() {
+  if (document.getElementById("draft")) return false;
+  return [...document.querySelectorAll("input[name=typed]")].some((mark) => {
+    if (!(mark instanceof HTMLInputElement) || (sending && mark.form === sending)) return false;
+    const field = mark.form?.elements.namedItem(mark.value);
+    const isText = field instanceof HTMLInputElement || field instanceof HTMLTextAreaElement;
+    // A form of a preview carries the sent text on.
+    return (isText && field.value !== field.defaultValue) || ("sent" in mark.dataset && !(sending && mark.form));
+  });
+}
+
 customElements.define("c-live", Region);
 customElements.define("c-ago", Age);
 customElements.define("c-chart", Chart);
 document.documentElement.classList.add("scripted");
 document.addEventListener("keydown", runShortcut);
-document.addEventListener("click", ({ target }) => {
-  const button = target instanceof Element && target.closest("button");
+document.addEventListener("click", (event) => {
+  const button = event.target instanceof Element && event.target.closest("button");
+  // The second click of a double click would send the form again, or press a button of the next page.
+  if (button && button.type === "submit" && event.detail > 1) return event.preventDefault();
+  if (button && button.id === "log-out" && !mayLogOut(button)) return event.preventDefault();
   if (button && "copy" in button.dataset) copy(button);
   if (button && button.id === "show-shortcuts") showShortcuts();
   if (button && button.id === "log-out") dropDrafts(true);
+});
+document.addEventListener("submit", ({ target }) => {
+  sending = target instanceof Element && target.closest("main") ? target : null;
+});
+addEventListener("beforeunload", (event) => {
+  if (hasTypedText()) event.preventDefault();
+  sending = null;
+});
+// A page that the browser brings back from its memory has new forms. The server would repeat its answer to the old ones.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  for (const field of document.querySelectorAll("input[name=once]")) field.setAttribute("value", `${crypto.getRandomValues(new Uint32Array(6))}`);
 });
 dropDrafts(false);
 setInterval(() => {
   for (const age of document.querySelectorAll("c-ago")) if (age instanceof Age) age.tick();
 }, 1000);
+
+// On a phone, the current entry of a menu may lie beyond its edge.
+for (const entry of document.querySelectorAll(":is(#menu, .sources) [aria-current]")) {
+  entry.parentElement?.scrollBy(entry.getBoundingClientRect().right - innerWidth + 48, 0);
+}
 
 const offset = `${-new Date().getTimezoneOffset()}`;
 document.getElementById("login-zone")?.setAttribute("value", offset);

@@ -199,6 +199,23 @@ function storedDrafts() {
   }
 }
 
+/**
+ * The earlier drafts of an editor with their keys, the newest first. The draft at `key` gets a key of its own, so new text cannot replace it.
+ * @returns {[string, Draft][]}
+ */
+function setAside(/** @type {string} */ key) {
+  const last = storedDrafts().get(key);
+  if (last) {
+    try {
+      localStorage.setItem(`${key} ${last.time}`, JSON.stringify(last));
+      localStorage.removeItem(key);
+    } catch {
+      // The storage is full, so the draft stays where it is.
+    }
+  }
+  return [...storedDrafts()].filter(([other]) => other === key || other.startsWith(`${key} `));
+}
+
 /** The forms with changes that the server does not have. @type {Set<HTMLFormElement>} */
 const unsaved = new Set();
 
@@ -226,7 +243,8 @@ function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} *
     }
   };
   // After a preview or a refusal, the form itself holds a draft.
-  const [first, found, isFresh] = [current(), storedDrafts().get(key), "fresh" in box.dataset];
+  const first = current();
+  const isFresh = "fresh" in box.dataset;
   const differs = (/** @type {Draft} */ draft) => JSON.stringify(draft.fields) !== JSON.stringify(first.fields);
   const isNew = (/** @type {Draft} */ draft) => !isFresh || differs(draft);
   form.addEventListener("input", () => {
@@ -234,21 +252,31 @@ function keepDraft(/** @type {HTMLElement} */ box, /** @type {HTMLFormElement} *
     // The button of a preview would save the text without this change.
     document.querySelector(SAVE)?.toggleAttribute("disabled", differs(current()));
   });
+
+  const offered = isFresh ? setAside(key).filter(([, draft]) => differs(draft)) : [];
+  const offer = () => show(offered.length > 0 ? "draft-found" : "");
+  /** Ends the offer of the newest draft. */
+  const take = () => {
+    const [taken, draft] = offered.shift() ?? ["", first];
+    localStorage.removeItem(taken);
+    return draft;
+  };
   const restore = () => {
     show("draft-restored");
-    if (found) write(found);
+    write(take());
   };
   if (!isFresh) store(true);
-  else if (found && isNew(found) && new URLSearchParams(location.search).has("draft")) restore();
-  else if (found && isNew(found)) show("draft-found");
+  else if (offered.length > 0 && new URLSearchParams(location.search).has("draft")) restore();
+  else offer();
 
   document.addEventListener("click", (event) => {
     const pressed = event.target instanceof Element ? event.target : box;
-    if (pressed.id === "restore-draft") restore();
-    if (pressed.matches(".discard-draft")) {
+    if (pressed.id === "restore-draft" && (!unsaved.has(form) || confirm(box.dataset.ask))) restore();
+    // The second click of a double click would discard the next draft.
+    if (pressed.matches(".discard-draft") && event.detail <= 1) {
       if (pressed.closest("#draft-restored")) write(first);
-      else store(isNew(current()));
-      show("");
+      else take();
+      offer();
     }
     if (pressed.matches("#cancel, #cancel-preview") && unsaved.has(form)) {
       if (confirm(box.dataset.ask)) store(false);

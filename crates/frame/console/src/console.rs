@@ -23,6 +23,7 @@ pub(crate) struct Console {
     pub(crate) stop: watch::Receiver<bool>,
     pub(crate) proxies: Proxies,
     pub(crate) logins: Logins,
+    pub(crate) sent_forms: router::SentForms,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) load: crate::pages::load::Reports,
     pub(crate) accounts: crate::pages::accounts::AccountAnswers,
@@ -56,6 +57,7 @@ impl Console {
         Ok(Console {
             proxies: settings.proxies()?,
             logins: Logins::new(&admin, &settings),
+            sent_forms: router::SentForms::default(),
             cluster: Cluster::new(Arc::clone(&admin)),
             load: crate::pages::load::Reports::default(),
             accounts: crate::pages::accounts::AccountAnswers::default(),

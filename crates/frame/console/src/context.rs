@@ -13,6 +13,7 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use admin::{Admin, Role};
 use axum::http::request::Parts;
@@ -45,6 +46,8 @@ pub(crate) struct Context {
     pub(crate) session: Option<Arc<Session>>,
     /// The user that a trusted proxy names, also one without a role.
     pub(crate) proxy_user: Option<String>,
+    /// All copies share it. See [`Context::note_act`].
+    pub(crate) has_acted: Arc<AtomicBool>,
 }
 
 impl Context {
@@ -57,7 +60,8 @@ impl Context {
         let language = Preferences::of(&query, &head.headers).language;
         let form = Query::default();
         let Parts { headers, method, .. } = head;
-        Context { console, page, query, form, headers, method, language, client, session, proxy_user }
+        let has_acted = Arc::default();
+        Context { console, page, query, form, headers, method, language, client, session, proxy_user, has_acted }
     }
 
     /// A request with an operator's session, to a member that still reads its log.
@@ -173,6 +177,12 @@ impl Context {
         if self.method == Method::POST { Link::default() } else { Link::of(self.page, self.query.clone()) }
     }
 
+    /// The typed text of a refused form.
+    pub(crate) fn typed_texts(&self) -> maud::Markup {
+        let has_draft = crate::pages::data::editor::sender(self.page, &self.query).is_some();
+        html::typed_texts(self.language, &self.form, has_draft)
+    }
+
     /// The login page, which leads back to this page.
     pub(crate) fn login_link(&self, protocol: Option<&str>) -> Link {
         Link::to("login").with_some("protocol", protocol).with("next", self.here().without("live").to_string())
@@ -199,12 +209,28 @@ impl Context {
             users: self.users(),
             form_token: self.session.as_ref().map(|session| session.form_token.clone()),
             here: self.here(),
+            other_consoles: Vec::new(),
         }
     }
 
     /// A page in the layout.
     pub(crate) fn show(&self, page: Page) -> Answer {
-        Ok(page.respond(&self.viewer()))
+        let other_consoles = if page.is_live() { crate::other_consoles::of(self) } else { Vec::new() };
+        Ok(page.respond(&Viewer { other_consoles, ..self.viewer() }))
+    }
+
+    /// Notes that the request has changed something, or may have. The same form then gets the same answer, and does not run again.
+    pub(crate) fn note_act(&self) {
+        self.has_acted.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_acted(&self) -> bool {
+        self.has_acted.load(Ordering::Relaxed)
+    }
+
+    /// Whether the session has a login that this protocol has verified.
+    pub(crate) fn has_login_to(&self, protocol: &str) -> bool {
+        self.session.as_ref().and_then(|session| session.logins.get(protocol)).is_some_and(|login| login.is_verified)
     }
 
     /// The line of this request in the audit log.
@@ -230,7 +256,8 @@ impl Context {
         self.log(action, Some(protocol), subject, Err(error as &dyn Display), failure);
     }
 
-    fn log(
+    /// The same for any other change. `failure` is the outcome if there is an error.
+    pub(crate) fn log(
         &self,
         action: &str,
         protocol: Option<&str>,
@@ -240,6 +267,10 @@ impl Context {
     ) {
         let audit = self.audit(Kind::Admin).operation(action).subjects(protocol).subject(subject);
         audit.end(if outcome.is_ok() { Outcome::Ok } else { failure });
+        if outcome.is_ok() || failure != Outcome::Failed {
+            self.note_act();
+        }
+
         let user = html::visible(self.users().join(", "));
         let client = self.client.address.ip();
         let action = html::visible(action);

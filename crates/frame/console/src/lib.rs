@@ -9,6 +9,7 @@
 //! | `pages` | one module for each entry of the menu |
 //! | `html`, `words` | the parts of all pages, and their texts in both languages |
 //! | `query`, `preferences` | relative links with any bytes; language and theme |
+//! | `other_consoles` | the links that a page offers when its member does not answer |
 //! | `assets`, `live` | the style sheet, the script and the icon; streams that keep a page current |
 //!
 //! It knows no protocol: it reads each one through [`frontend::ProtocolView`].
@@ -21,6 +22,7 @@ mod context;
 mod html;
 mod live;
 mod login;
+mod other_consoles;
 mod pages;
 mod preferences;
 mod query;

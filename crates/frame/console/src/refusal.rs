@@ -1,14 +1,14 @@
 //! Errors of pages, and the page that shows one.
 
 use admin::Unavailable;
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use maud::html;
 
 use crate::Context;
 use crate::html::Page;
 use crate::query::Query;
-use crate::words::{Text, login as words};
+use crate::words::{Text, login as words, shell};
 
 /// The result of a page.
 pub(crate) type Answer = Result<Response, Refusal>;
@@ -78,13 +78,22 @@ impl Refusal {
             }
             Refusal::ReadOnly => error(StatusCode::FORBIDDEN, language.of(words::READ_ONLY)),
             Refusal::Missing(name) => error(StatusCode::BAD_REQUEST, &words::missing_parameter(language, name)),
-            Refusal::Failed { status, sentence } => error(status, &sentence),
+            Refusal::Failed { status, sentence } => {
+                let is_outdated = status == StatusCode::CONFLICT || context.method == Method::POST;
+                let link = if is_outdated { crate::pages::data::subject_link(&context.query) } else { None };
+                let again = html! {
+                    @if let Some(link) = link {
+                        p { a #open-again .button href=(link) { (language.of(shell::OPEN_AGAIN)) } }
+                    }
+                };
+                error(status, &sentence).append(again)
+            }
             Refusal::Unavailable(reason) => error(reason.status(), &reason.to_string()),
             Refusal::Starting => {
                 error(StatusCode::SERVICE_UNAVAILABLE, &words::starting(language, context.admin().member()))
             }
         };
-        page.respond(&context.viewer())
+        page.append(context.typed_texts()).respond(&context.viewer())
     }
 }
 

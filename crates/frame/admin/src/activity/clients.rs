@@ -61,6 +61,9 @@ pub struct Totals {
     pub connections: u64,
     /// Connections that were closed in the window.
     pub closed_connections: u64,
+    /// The time for which the oldest open connection has been open.
+    #[serde(default)]
+    pub oldest_connection_microseconds: u64,
     /// Watches now.
     pub watches: u64,
     /// The counts of both in the window.
@@ -70,7 +73,13 @@ pub struct Totals {
 
 impl Totals {
     fn of(open: &OpenConnection) -> Totals {
-        Totals { connections: 1, closed_connections: 0, watches: open.meter.watches(), counts: open.counts }
+        Totals {
+            connections: 1,
+            closed_connections: 0,
+            oldest_connection_microseconds: microseconds(open.meter.opened.elapsed()),
+            watches: open.meter.watches(),
+            counts: open.counts,
+        }
     }
 
     /// One of its figures.
@@ -89,6 +98,8 @@ impl AddAssign for Totals {
     fn add_assign(&mut self, more: Totals) {
         self.connections = self.connections.saturating_add(more.connections);
         self.closed_connections = self.closed_connections.saturating_add(more.closed_connections);
+        self.oldest_connection_microseconds =
+            self.oldest_connection_microseconds.max(more.oldest_connection_microseconds);
         self.watches = self.watches.saturating_add(more.watches);
         self.counts += more.counts;
     }

@@ -12,7 +12,7 @@ const GROUNDS: [&str; 2] = ["ground", "panel"];
 
 #[test]
 fn the_files_stay_small() {
-    for (asset, limit) in [(&*SCRIPT, 12 * KIB), (&*STYLE, 14 * KIB), (&*ICON, KIB)] {
+    for (asset, limit) in [(&*SCRIPT, 12 * KIB), (&*STYLE, 15 * KIB), (&*ICON, KIB)] {
         assert!(asset.content.len() <= limit, "{} has {} bytes, the limit is {limit}", asset.name, asset.content.len());
     }
 }

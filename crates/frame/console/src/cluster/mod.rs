@@ -171,7 +171,7 @@ impl Cluster {
         Snapshot { timeline, samples, ..Snapshot::new(now, own, members, &front_ends) }
     }
 
-    /// The same for a page that is not live. After a pause, it waits up to a second for the diaries.
+    /// The same for a page that is seldom updated. After a pause, it waits up to a second for the diaries.
     pub(crate) async fn look_with_diaries(&self) -> Snapshot {
         let deadline = Instant::now() + 10 * FIRST_WAIT;
         loop {

@@ -55,6 +55,8 @@ pub(crate) struct Viewer {
     pub(crate) form_token: Option<String>,
     /// The page to which the switches and the login return.
     pub(crate) here: Link,
+    /// The names of the other members, and the URLs of their consoles. Only a live page has them.
+    pub(crate) other_consoles: Vec<(String, String)>,
 }
 
 impl Viewer {
@@ -85,14 +87,26 @@ pub(super) fn document(page: &Page, viewer: &Viewer) -> Markup {
                 a.skip href="#content" { (language.of(words::SKIP)) }
                 (header(page, viewer))
                 main id="content" {
-                    @if page.schedule.is_some() {
-                        p.notice id="stale" data-tone="warning" role="alert" hidden
-                            data-text=(words::no_answer_since(language, PLACEHOLDER)) {}
-                    }
+                    @if page.is_live() { (outage(viewer)) }
                     (page.body)
                 }
                 (footer(viewer))
                 (shortcuts(viewer))
+            }
+        }
+    }
+}
+
+/// The hidden notice of a live page that gets no updates.
+fn outage(viewer: &Viewer) -> Markup {
+    let language = viewer.language;
+    html! {
+        p.notice id="stale" data-tone="warning" role="alert" hidden data-text=(words::no_answer_since(language, PLACEHOLDER))
+            data-silent=(words::silent(language, visible(&viewer.member))) {}
+        @if !viewer.other_consoles.is_empty() {
+            p.row id="other-consoles" hidden {
+                (language.of(words::OTHER_CONSOLES))
+                @for (member, url) in &viewer.other_consoles { a href=(url) { (text(member)) } }
             }
         }
     }
@@ -137,7 +151,7 @@ fn session(viewer: &Viewer) -> Markup {
     }
     html! {
         a id="user" href=(link) title=(visible(viewer.users.join(", "))) { (text(viewer.users.join(", "))) }
-        (form(viewer, &Link::to("logout"), html! { button.link id="log-out" { (language.of(words::LOG_OUT)) } }))
+        (form(viewer, &Link::to("logout"), html! { button.link id="log-out" data-ask=(language.of(words::ASK_LOG_OUT)) { (language.of(words::LOG_OUT)) } }))
     }
 }
 

@@ -20,7 +20,9 @@ mod tests;
 mod user_text;
 
 pub(crate) use figures::{ago, clock, cores, count, date, duration, percent, time, value};
-pub(crate) use forms::{TOKEN_FIELD, button, danger_button, field, form, hidden, search_form, upload_form};
+pub(crate) use forms::{
+    ONCE_FIELD, TOKEN_FIELD, button, danger_button, field, form, hidden, search_form, typed, typed_texts, upload_form,
+};
 pub(crate) use layout::{Section, Viewer};
 pub(crate) use page::Page;
 pub(crate) use parts::{Tone, badge, command, empty, facts, figure, heading, notice, section, tabs, verdict};

@@ -52,6 +52,10 @@ impl Page {
         Page { schedule: Some(Schedule::new(every, Some(wake_up))), ..self }
     }
 
+    pub(crate) fn is_live(&self) -> bool {
+        self.schedule.is_some()
+    }
+
     pub(crate) fn respond(self, viewer: &Viewer) -> Response {
         let document = layout::document(&self, viewer).into_string();
         let update = self.schedule.map(|schedule| Update { schedule, regions: regions::find(&document) });

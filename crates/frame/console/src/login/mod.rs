@@ -29,7 +29,7 @@ use axum::response::Response;
 pub(crate) use link::link_route;
 pub use link::{LINK_PATH, LINK_SECONDS_MAX, LinkOrder, LinkReport};
 pub(crate) use open_sessions::OpenSession;
-pub(crate) use page::{give_back_attempt, session_of_command, take_attempt};
+pub(crate) use page::{ended, give_back_attempt, session_of_command, take_attempt};
 pub(crate) use proxy::check as check_proxy_login;
 pub(crate) use sessions::{Session, Staff};
 
@@ -135,11 +135,12 @@ fn open(context: &Context, mut session: Session, next: &Link) -> Answer {
     let secret = lock(&logins.sessions).open(session, context.session.as_ref(), Instant::now());
     let full = || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, words::too_many_sessions(context.language, limit));
     let mut response = redirect(next);
+    context.note_act();
     logins.set_cookie(&context.client, Some(&secret.ok_or_else(full)?), &mut response);
     Ok(response)
 }
 
-/// A password for a line in a file of accounts.
+/// A password for a line in a file of accounts, or another random text.
 pub(crate) fn random_password() -> String {
     secret::generate()
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use admin::{Account, Role};
-use axum::http::{StatusCode, header};
+use axum::http::{Method, StatusCode, header};
+use axum::response::Response;
 use frontend::audit::{Kind, Outcome};
 use frontend::view::browser::{BrowseErrorKind, Login, secure_console_url};
 use maud::{Markup, html};
@@ -23,8 +24,51 @@ const ACCOUNTS: &str = "conclave";
 /// The longest user name or password.
 const TEXT_BYTES_MAX: usize = 1024;
 
-pub(super) async fn show(context: Context) -> Answer {
+pub(super) async fn show(mut context: Context) -> Answer {
+    let protocols = Vec::from_iter(context.session.iter().flat_map(|session| session.logins.keys().cloned()));
+    for protocol in protocols {
+        if is_refused(&context, &protocol).await {
+            end_login(&mut context, &protocol);
+        }
+    }
     context.show(page(&context, None).await)
+}
+
+/// Whether a protocol no longer takes the login that it has verified.
+async fn is_refused(context: &Context, protocol: &str) -> bool {
+    let caller = context.login_caller(protocol);
+    let asked = context.admin().call(protocol, move |view| {
+        let browser = view.browser()?;
+        browser.folder(&caller, browser.collections().first()?.name, b"").err().map(|error| error.kind)
+    });
+    context.has_login_to(protocol) && asked.await == Ok(Some(BrowseErrorKind::LoginNeeded))
+}
+
+fn end_login(context: &mut Context, protocol: &str) {
+    if let Some(session) = &mut context.session {
+        lock(&context.console.logins.sessions).end_login(session, protocol);
+        *session = Arc::new(session.without_login(protocol));
+    }
+}
+
+/// The login form in place of a page that needs a login to `protocol`, or any login. `None` unless such a login has ended.
+pub(crate) async fn ended(refused: &Context, protocol: Option<&str>) -> Option<Response> {
+    let mut context = Context { form: Query::default(), ..refused.clone() };
+    if let Some(protocol) = protocol
+        && context.has_login_to(protocol)
+    {
+        end_login(&mut context, protocol);
+    }
+    let ended = context.session.as_ref()?.ended_login.clone()?;
+    if protocol.is_some_and(|needed| needed != ended) {
+        return None;
+    }
+
+    context.query = refused.login_link(Some(&ended)).query().clone();
+    context.page = "login";
+    context.method = Method::GET;
+    let page = page(&context, None).await.append(refused.typed_texts());
+    Some(page.status(StatusCode::FORBIDDEN).respond(&context.viewer()))
 }
 
 pub(super) async fn log_in(context: Context) -> Answer {
@@ -222,6 +266,8 @@ async fn page(context: &Context, error: Option<&str>) -> Page {
         (html::heading(language.of(words::LOG_IN), html! {}))
         @if let Some(error) = error {
             div #error role="alert" { (html::notice(Tone::Failure, html::text(error))) }
+        } @else if let Some(protocol) = context.session.as_ref().and_then(|session| session.ended_login.as_ref()) {
+            (html::notice(Tone::Warning, html! { p #login-ended role="alert" { (words::ended(language, protocol)) } }))
         } @else if context.is_logged_in() {
             (html::notice(Tone::Well, logged_in(context)))
         }

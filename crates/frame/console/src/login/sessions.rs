@@ -34,6 +34,7 @@ impl From<Account> for Staff {
 }
 
 /// The logins of one browser. A further login makes a new session.
+#[derive(Clone)]
 pub(crate) struct Session {
     /// By the link of `conclave console`, by the password of an account, or by a proxy.
     pub(crate) staff: Option<Staff>,
@@ -41,6 +42,8 @@ pub(crate) struct Session {
     is_by_proxy: bool,
     /// By the name of the protocol.
     pub(crate) logins: BTreeMap<String, Login>,
+    /// The protocol that has last refused its login, which the session has lost since.
+    pub(super) ended_login: Option<String>,
     /// Each form of a change sends it back.
     pub(crate) form_token: String,
     /// The address of its last login.
@@ -58,6 +61,7 @@ impl Session {
             staff: Some(staff),
             is_by_proxy: false,
             logins,
+            ended_login: None,
             form_token: secret::generate(),
             address: None,
             proxy_user: None,
@@ -68,7 +72,8 @@ impl Session {
     /// The session of one request through a proxy, with the logins of its cookie. Without one, its forms have `form_token`.
     pub(super) fn by_proxy(stored: Option<&Session>, staff: Staff, form_token: String, ends: Instant) -> Session {
         let (form_token, ends) = stored.map_or((form_token, ends), |stored| (stored.form_token.clone(), stored.ends));
-        Session { is_by_proxy: true, form_token, ..Session::of_staff(stored, staff, ends) }
+        let ended_login = stored.and_then(|stored| stored.ended_login.clone());
+        Session { is_by_proxy: true, form_token, ended_login, ..Session::of_staff(stored, staff, ends) }
     }
 
     /// The session before with one more login. It keeps its end, so that a login cannot prolong another one.
@@ -81,11 +86,19 @@ impl Session {
             staff,
             is_by_proxy: false,
             logins,
+            ended_login: None,
             form_token: secret::generate(),
             address: None,
             proxy_user: None,
             ends,
         }
+    }
+
+    /// The same session after a protocol has refused its login.
+    pub(super) fn without_login(&self, protocol: &str) -> Session {
+        let mut session = Session { ended_login: Some(protocol.to_owned()), ..self.clone() };
+        session.logins.remove(protocol);
+        session
     }
 
     /// Its role for the cluster.
@@ -166,6 +179,13 @@ impl Sessions {
             left: session.ends - now,
         });
         listed.collect()
+    }
+
+    /// The session keeps its cookie and its other logins.
+    pub(super) fn end_login(&mut self, session: &Session, protocol: &str) {
+        for (open, _) in self.open.values_mut().filter(|(open, _)| open.form_token == session.form_token) {
+            *open = Arc::new(open.without_login(protocol));
+        }
     }
 
     pub(super) fn close(&mut self, session: &Arc<Session>) {

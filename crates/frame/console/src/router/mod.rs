@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `entry` | finds the page in any path, and adds the headers of every answer |
 //! | `site` | refuses requests of other sites |
+//! | `once` | the answer to a form that arrives twice |
 //! | `client` | the client of a request, also behind a proxy |
 //! | `table` | the list of all routes |
 
 mod client;
 mod entry;
+mod once;
 mod site;
 mod table;
 #[cfg(test)]
@@ -27,6 +29,7 @@ use frontend::{BoxFuture, audit};
 
 pub(crate) use client::Client;
 pub(crate) use entry::mount;
+pub(crate) use once::SentForms;
 pub(crate) use table::table;
 
 use crate::live::{self, Streams};
@@ -138,17 +141,29 @@ impl Routes {
 
 async fn answer(console: Arc<Console>, route: Route, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    let context = Context::new(console, route.name, head);
-    let form = match route.kind {
-        Kind::Page => admit(&context, route.need).map(|()| Query::default()),
-        Kind::Change => admit_change(&context, &route, body).await,
-        Kind::Question => admit_question(&context, &route, body).await,
-        Kind::Login => read_form(&context, &route, body).await,
+    let mut context = Context::new(console, route.name, head);
+    // A refusal shows the typed text, so the form is read first. The admin address reads only a small one without a session.
+    let read = match route.kind {
+        Kind::Page => Ok(()),
+        _ => read_form(&context, &route, body).await.map(|form| context.form = form),
     };
-    let answer = match form {
-        Ok(form) => (route.handler)(Context { form, ..context.clone() }).await,
-        Err(refusal) => Err(refusal),
+    let admitted = match route.kind {
+        Kind::Page | Kind::Question => admit(&context, route.need).and(read),
+        Kind::Change => admit_change(&context, route.need, read),
+        Kind::Login => read,
     };
+    if let Err(refusal) = admitted {
+        return respond(&context, &route, Err(refusal)).await;
+    }
+
+    let handled = async { respond(&context, &route, (route.handler)(context.clone()).await).await };
+    match route.kind {
+        Kind::Page | Kind::Question => handled.await,
+        Kind::Change | Kind::Login => context.console.sent_forms.answer(&context, handled).await,
+    }
+}
+
+async fn respond(context: &Context, route: &Route, answer: Answer) -> Response {
     // A login has its own line.
     let is_denied = matches!(
         answer,
@@ -162,7 +177,12 @@ async fn answer(console: Arc<Console>, route: Route, request: Request) -> Respon
             .operation(&format!("{} {}", context.method, route.name))
             .end(audit::Outcome::Denied);
     }
-    answer.unwrap_or_else(|refusal| refusal.respond(&context))
+    if let Err(Refusal::LoginNeeded { protocol, .. }) = &answer
+        && let Some(page) = crate::login::ended(context, protocol.as_deref()).await
+    {
+        return page;
+    }
+    answer.unwrap_or_else(|refusal| refusal.respond(context))
 }
 
 /// Also the answer to a GET of a form's route, which a browser sends when the user opens that address again.
@@ -183,22 +203,16 @@ fn admit(context: &Context, need: Need) -> Result<(), Refusal> {
     Err(Refusal::LoginNeeded { protocol: None, detail })
 }
 
-/// The form of a change, if the mode, the session and the form's token allow one.
-async fn admit_change(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
+/// Refuses a change unless the mode, the session and the form's token allow one. `read` is the result of reading the form.
+fn admit_change(context: &Context, need: Need, read: Result<(), Refusal>) -> Result<(), Refusal> {
     context.check_mode()?;
     if !context.is_logged_in() {
         let detail = context.language.of(words::CHANGE_NEEDS_LOGIN).to_owned();
         return Err(Refusal::LoginNeeded { protocol: None, detail });
     }
-    admit(context, route.need)?;
-    let form = read_form(context, route, body).await?;
-    check_token(context, &form)?;
-    Ok(form)
-}
-
-async fn admit_question(context: &Context, route: &Route, body: Body) -> Result<Query, Refusal> {
-    admit(context, route.need)?;
-    read_form(context, route, body).await
+    admit(context, need)?;
+    read?;
+    check_token(context, &context.form)
 }
 
 /// Refuses a form that does not come from a page of this session.

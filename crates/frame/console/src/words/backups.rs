@@ -65,6 +65,11 @@ super::words! {
         "The file has all acknowledged writes of all protocols, with all values and password hashes.",
         "该文件包含所有协议的全部已确认写入，包括所有值和密码哈希。";
     DOWNLOAD: "Download a backup", "下载备份";
+    no_quorum(member): "{member} has no quorum, so no leader can confirm that its data is current.",
+        "{member} 未达到多数派，因此没有领导者能确认其数据是最新的。";
+    unconfirmed(member):
+        "{member} has had no quorum since its start, so it cannot make a backup. To keep its data, stop it and copy its data folder.",
+        "{member} 启动后一直未达到多数派，因此无法生成备份。如需保留其数据，请先停止该节点，再复制其数据目录。";
     STALE:
         "Accept this member's data without a quorum. Newer acknowledged writes may be missing.",
         "在未达到多数派时使用本节点的数据。可能缺少较新的已确认写入。";

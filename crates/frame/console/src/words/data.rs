@@ -38,6 +38,7 @@ super::words! {
     NAME: "Name", "名称";
     EMPTY_NAME: "(empty name)", "（空名称）";
     CHILDREN: "Children", "查看子项";
+    ADD_CHILD: "Add a child", "新建子项";
     DELETED: "deleted", "已删除";
     WARNING: "warning", "警告";
     CRITICAL: "critical", "严重";
@@ -54,6 +55,7 @@ super::words! {
     SEARCHING: "Nothing is found so far. The search continues.", "目前尚未找到，正在继续查询。";
     STOP: "Stop", "停止";
     FIRST_PAGE: "First page", "第一页";
+    PREVIOUS_PAGE: "Previous page", "上一页";
     NEXT_PAGE: "Next page", "下一页";
     total(count): "Items in total: {count}", "共 {count} 条";
     rows_read(count): "Rows read: {count}", "已读取 {count} 行";
@@ -120,7 +122,7 @@ super::words! {
     SAVE: "Save", "保存";
     CANCEL: "Cancel", "取消";
     EDIT_AGAIN: "Edit again", "继续编辑";
-    NAME_IN_FOLDER: "Name in this folder", "在此目录中的名称";
+    NAME_IN_FOLDER: "Name in this folder, or a whole path", "在此目录中的名称，或完整路径";
     FORMAT: "Format", "格式";
     FORMAT_LF: "Text, lines end with LF", "文本，换行符为 LF";
     FORMAT_CRLF: "Text, lines end with CR LF", "文本，换行符为 CR LF";
@@ -131,6 +133,7 @@ super::words! {
         "尚未保存。如果此条目在打开编辑器后被修改，保存将失败。";
     SAVE_IF_NEW: "Nothing is saved yet. Saving fails if an item with this name exists.", "尚未保存。如果已存在同名条目，保存将失败。";
     SAVED: "The value is saved.", "已保存。";
+    SAME_ALREADY: "The item has this value already.", "此条目已经是该值。";
     CHANGED_MEANWHILE: "Not saved: the item has changed since you opened the editor. Add those changes to your value, then preview it again.",
         "未保存：此条目在你打开编辑器后已被修改。请将这些修改合并到你的内容中，然后重新预览。";
     DELETED_MEANWHILE: "Not saved: the item was deleted after you opened the editor. To create it again, preview and save your value.",
@@ -160,6 +163,11 @@ super::words! {
     NOT_DELETABLE: "You cannot delete this item or folder.", "你不能删除此条目或目录。";
     DELETE_FOLDER: "Delete folder", "删除目录";
     DELETE_FOLDER_EFFECT: "This deletes all items below the folder, at any depth. Their number is:", "将删除此目录下所有层级的全部条目，数量为：";
+    DELETE_TREE_EFFECT: "This deletes the item, and all items below it at any depth. Their number is:", "将删除此条目及其下所有层级的全部条目，数量为：";
+    PARENT_STAYS: "The item of the folder itself stays, because you may not delete it.", "你无权删除此目录对应的条目，因此它会保留。";
+    parent_left(name, reason): "The items below {name} are deleted, but its own deletion has failed: {reason}",
+        "{name} 之下的条目已删除，但删除它本身时失败：{reason}";
+    restores_type(name): "The type becomes {name} again.", "格式将恢复为 {name}。";
     EMPTY_FOLDER: "The folder has no items to delete.", "此目录下没有可删除的条目。";
     TYPE_COUNT: "Type this number to confirm", "请输入此数量以确认";
     WRONG_COUNT: "Nothing is deleted: the typed number differs from the number of items. Go back and type it again.",
@@ -173,8 +181,8 @@ super::words! {
     LOGIN_NEEDED: "A login is required.", "需要登录。";
     NOT_ALLOWED: "Permission denied.", "没有权限。";
     NOT_FOUND: "Not found.", "未找到。";
-    CONFLICT: "Nothing is changed, because the data has changed since you opened the page. Open it again.",
-        "数据在你打开页面后已变更，因此未做任何修改。请重新打开页面。";
+    CONFLICT: "Nothing is changed, because the data has changed since you opened the page.",
+        "数据在你打开页面后已变更，因此未做任何修改。";
     COMPACTED: "The history no longer has this version.", "历史记录已不再保留此版本。";
     TOO_LARGE: "A limit is exceeded.", "超出限制。";
     INVALID: "The request is invalid.", "请求无效。";

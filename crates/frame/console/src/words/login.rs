@@ -23,6 +23,7 @@ super::words! {
         "用户名和密码与该协议的任何账号都不匹配。若要将其用于访问控制列表，请先以运维人员的身份登录。";
     LOGGED_IN: "You are logged in. A further login adds its rights, or replaces your user of that protocol.",
         "你已登录。再次登录会增加相应的权限，或替换你在该协议中的用户。";
+    ended(protocol): "Your login to {protocol} has ended. Log in again.", "你在 {protocol} 的登录已失效，请重新登录。";
     GO_BACK: "Back to the page", "返回页面";
     LINK_INVALID: "This link is used, has expired, or belongs to another member. Run `conclave console` for a new one.",
         "此链接已使用、已过期或属于其他节点。请运行 `conclave console` 获取新链接。";

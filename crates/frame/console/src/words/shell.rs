@@ -32,6 +32,13 @@ super::words! {
     no_answer_since(time):
         "No update since {time}. The figures on this page may be outdated.",
         "自 {time} 起未收到更新，本页数据可能已过时。";
+    silent(member): "{member} does not answer.", "{member} 没有响应。";
+    OTHER_CONSOLES: "Open the console of another member:", "打开其他节点的控制台：";
+
+    ASK_LOG_OUT: "The logout discards your drafts that are not saved. Log out?", "退出登录会丢弃你尚未保存的草稿。要退出吗？";
+    TYPED: "Your text", "你输入的内容";
+    COPY_TYPED: "Copy your text before you leave this page.", "离开此页面前，请先复制你输入的内容。";
+    OPEN_AGAIN: "Open it again", "重新打开";
 
     SHORTCUTS: "Keyboard shortcuts", "键盘快捷键";
     SEARCH: "Search", "搜索";

@@ -7,11 +7,14 @@ mod editor;
 mod every_page;
 mod first_visit;
 mod foreign_pages;
+mod forms;
 mod jobs;
 mod lists;
 mod night;
+mod offers;
 mod placement;
 mod safety;
+mod typed_text;
 
 use std::net::TcpStream;
 use std::process::Command;
@@ -219,9 +222,57 @@ fn a_member_that_is_cut_off_says_so_and_the_page_of_a_dead_one_turns_grey() {
     visit.assert_no_complaints();
 
     visit.ensemble.kill("m1").unwrap();
-    browser.wait_for("body.stale #stale:not([hidden])", "since").unwrap();
+    browser.wait_for("body.stale #stale:not([hidden])", "m1 does not answer").unwrap();
+    assert_eq!(browser.run("return document.getElementById('verdict').checkVisibility()", &[]).unwrap(), false);
+    let other = format!("#other-consoles:not([hidden]) [href='http://{}/console/']", visit.ensemble.member("m2").admin);
+    assert_eq!(browser.text(&other).unwrap(), "m2");
     visit.ensemble.restart("m1").unwrap();
     browser.wait_for("body:not(.stale) #live", "Live").unwrap();
+}
+
+#[test]
+fn without_a_quorum_backups_offers_only_what_works_and_the_timeline_shows_a_refused_order_as_failed() {
+    let mut visit = Visit::start(&["limits.request_timeout=2s"]);
+    visit.ensemble.make_leader("m1").unwrap();
+    visit.etcdctl(&["put", "key", "value"]);
+    let Visit { browser, ensemble } = &mut visit;
+    let order = wait_until("the preview of the order", || {
+        browser.open("member-preview?order=lead&member=m2").unwrap();
+        if browser.has("#confirm").unwrap() { Ok(browser.tab().unwrap()) } else { Err(browser.text("main").unwrap()) }
+    });
+    let [timeline, backups] = ["timeline?source=audit", "backups"].map(|page| {
+        browser.new_tab().unwrap();
+        browser.open(page).unwrap();
+        browser.tab().unwrap()
+    });
+    browser.wait_for("#download:not(:has(#accept-stale)) button", "").unwrap();
+
+    for name in ["m2", "m3"] {
+        ensemble.kill(name).unwrap();
+    }
+    browser.wait_for("#accept-stale", "").unwrap();
+    let download = "const body = new URLSearchParams([...new FormData(document.querySelector('#download form')), ...arguments[0]]);
+        return fetch('backup-download', { method: 'POST', body }).then((answer) => answer.headers.get('content-disposition') ?? answer.text())";
+    let download = |fields| browser.run(download, &[fields]).unwrap().to_string();
+    let refused = download(serde_json::json!([]));
+    assert!(refused.contains("accept-stale") && !refused.contains("recover-majority"), "{refused}");
+    assert!(download(serde_json::json!([["stale", "on"]])).contains("-stale.snapshot"));
+
+    browser.switch_to(order).unwrap();
+    browser.append("#confirmation", "m2").unwrap();
+    browser.follow("#confirm button").unwrap();
+    browser.switch_to(timeline).unwrap();
+    browser.wait_for("#timeline td", "member lead: m2 failed").unwrap();
+    assert!(!browser.text("#timeline").unwrap().contains("outcome unknown"));
+
+    ensemble.kill("m1").unwrap();
+    browser.wait_for("body.stale #stale", "m1 does not answer").unwrap();
+    ensemble.restart("m1").unwrap();
+    browser.switch_to(backups).unwrap();
+    wait_until("a login after the restart", || browser.log_in(ensemble.member("m1"), None));
+    browser.open("backups").unwrap();
+    browser.wait_for("#unconfirmed", "copy its data folder").unwrap();
+    assert!(!browser.has("#download button").unwrap());
 }
 
 #[test]

@@ -52,7 +52,7 @@ async fn show(context: Context) -> Answer {
         (live("archives", continuous(language, &answers, &snapshot)))
         (live("choice", restore::form(language, &context.query, &archives(&answers))))
         (restore::answer(language, &context.query, &archives(&answers)))
-        (single::markup(&context, &snapshot))
+        (single::markup(&context))
     };
     context.show(Page::new(Section::Backups, language.of(shell::BACKUPS), body).live(Duration::from_secs(2)))
 }

@@ -4,10 +4,10 @@ use std::fmt::Display;
 
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse as _;
+use frontend::audit::Outcome;
 use maud::{Markup, html};
 
-use crate::cluster::Snapshot;
-use crate::html::{button, command, form, section};
+use crate::html::{Page, Section, Tone, button, command, form, heading, live, notice, section, text};
 use crate::pages::members::session_note;
 use crate::query::Link;
 use crate::words::backups as words;
@@ -15,19 +15,50 @@ use crate::{Answer, Context, Refusal};
 
 const STALE: &str = "stale";
 
-pub(super) fn markup(context: &Context, snapshot: &Snapshot) -> Markup {
+/// The backup that this member can give.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Offer {
+    Current,
+    /// It has no quorum, so only its own data.
+    Stale,
+    /// No leader has confirmed its data since its start.
+    Nothing,
+}
+
+impl Offer {
+    fn of(context: &Context) -> Offer {
+        match context.admin().handle() {
+            Some(member) if member.status().can_read => Offer::Current,
+            Some(member) if member.has_caught_up() => Offer::Stale,
+            _ => Offer::Nothing,
+        }
+    }
+}
+
+/// The form of the download, or the reason why there is none.
+fn download_form(context: &Context, offer: Offer) -> Markup {
     let language = context.language;
-    let has_quorum = snapshot.reports().any(|report| report.name == snapshot.own && report.can_read);
+    let warning = |id: &str, sentence: &str| notice(Tone::Warning, html! { p id=(id) { (text(sentence)) } });
+    if offer == Offer::Nothing {
+        return warning("unconfirmed", &words::unconfirmed(language, context.admin().member()));
+    }
+
     let controls = html! {
-        @if !has_quorum {
-            p { label { input id="accept-stale" name=(STALE) type="checkbox"; " " (language.of(words::STALE)) } }
+        @if offer == Offer::Stale {
+            (warning("no-quorum", &words::no_quorum(language, context.admin().member())))
+            p { label { input id="accept-stale" name=(STALE) type="checkbox" required; " " (language.of(words::STALE)) } }
         }
         (button(language.of(words::DOWNLOAD)))
     };
+    form(&context.viewer(), &Link::to("backup-download"), controls)
+}
+
+pub(super) fn markup(context: &Context) -> Markup {
+    let language = context.language;
     let body = html! {
         p { (language.of(words::SINGLE_NOTE)) }
         @if context.may_change(None) {
-            (form(&context.viewer(), &Link::to("backup-download"), controls))
+            (live("download", download_form(context, Offer::of(context))))
             p { (language.of(words::VERIFY)) }
             (command(language, "conclave snapshot verify FILE"))
         } @else {
@@ -44,7 +75,15 @@ pub(super) async fn download(context: Context) -> Answer {
     let is_stale = context.form.bytes(STALE).is_some();
     let taken = admin.snapshot(is_stale).await;
     let logged = taken.as_ref().map(drop).map_err(|why| why as &dyn Display);
-    context.log_change("start a backup", None, admin.ensemble().as_bytes(), logged);
+    context.log("start a backup", None, admin.ensemble().as_bytes(), logged, Outcome::Failed);
+    let offer = Offer::of(&context);
+    if taken.is_err() && (offer == Offer::Nothing || (offer == Offer::Stale && !is_stale)) {
+        // The quorum was lost after the page was shown.
+        let title = context.language.of(words::SINGLE);
+        let body = html! { (heading(title, html! {})) (download_form(&context, offer)) };
+        return context.show(Page::new(Section::Backups, title, body));
+    }
+
     let (revision, body) = taken.map_err(|why| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why))?;
     let disposition = format!("attachment; filename=\"{}\"", file_name(admin.ensemble(), revision, is_stale));
     Ok(([(header::CONTENT_TYPE, "application/octet-stream"), (header::CONTENT_DISPOSITION, &disposition)], body)

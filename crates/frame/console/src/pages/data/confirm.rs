@@ -3,13 +3,14 @@
 //! Each has a page that shows its effect and changes nothing. That page's form carries the version or the count that the user saw.
 
 use axum::http::StatusCode;
-use frontend::view::browser::{Action, Caller, Change, Entry, Row};
+use frontend::view::browser::{Action, BrowseError, BrowseErrorKind, Caller, Change, Entry, Row};
 use maud::{Markup, html};
 
-use super::edit::expected;
+use super::edit::{expected, syntax_of};
 use super::history::{self, version_link};
 use super::item::action_link;
 use super::place::{Done, Place};
+use super::syntax::{self, ANYWAY_FIELD};
 use super::{rows, value};
 use crate::html;
 use crate::query::Link;
@@ -38,7 +39,7 @@ impl Question {
         let button = if self.is_deletion { html::danger_button(title) } else { html::button(title) };
         let controls = html! { (self.controls) div.row id="confirm" { (button) (place.button("cancel", &self.cancel, words::CANCEL)) } };
         let body = html! {
-            (html::heading(html! { (title) " " (place.title(name)) }, html! {}))
+            (place.heading(self.title, name))
             (self.content)
             (html::form(&place.context().viewer(), &self.action, controls))
         };
@@ -57,18 +58,28 @@ pub(super) async fn ask_restore(context: Context) -> Answer {
     let caller = place.changing_caller()?;
     let (mut version, _) = history::find(&place, &caller, 1).await?;
     let old = restorable(&place, version.value.take())?;
-    let current = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
-    let notices = current.as_ref().map(|entry| place.notices(&entry.notices)).unwrap_or_default();
-    let (expected, current) = current.map(|entry| (entry.version, entry.value.unwrap_or_default())).unzip();
-    let differences = value::differences(&place, &current.unwrap_or_default(), &old).await;
+    let refusal = |error| place.refusal(&error);
+    place.check_put(&caller, name, &old).await.map_err(refusal)?;
+    let current = place.find(&caller, name).await.map_err(refusal)?;
+    let exists = current.is_some();
+    let current = current.unwrap_or_default();
+    let old_type = version.value_type.as_deref();
+    let differences = value::differences(&place, &current.value.unwrap_or_default(), &old).await.map_err(refusal)?;
+    let warning = syntax::warning(&place, syntax_of(name, old_type), &old).await.map_err(refusal)?;
+
     let content = html! {
         p { (words::restore_effect(place.language(), html::visible(&version.id))) }
-        @if expected.is_none() { p { (place.say(words::RESTORE_CREATES)) } }
-        (notices)
-        (differences.map_err(|error| place.refusal(&error))?)
+        @if !exists { p { (place.say(words::RESTORE_CREATES)) } }
+        @if let Some(other) = old_type.filter(|old| exists && Some(*old) != current.value_type.as_deref()) {
+            p id="old-type" { (words::restores_type(place.language(), html::visible(other))) }
+        }
+        (place.notices(&current.notices))
+        (differences)
     };
+    let expected = exists.then_some(current.version);
     let action = version_link(&place, "restore-confirmed", name, &version).with_some("expected", expected);
-    Question::new(words::RESTORE, content, action, place.item_link("history", name)).show(&place, name)
+    let question = Question::new(words::RESTORE, content, action, place.item_link("history", name));
+    Question { controls: warning.unwrap_or_default(), ..question }.show(&place, name)
 }
 
 /// The value is read again, so it may have any size and any bytes.
@@ -76,10 +87,21 @@ pub(super) async fn restore(context: Context) -> Answer {
     let place = Place::of(context)?;
     let name = place.name()?;
     let caller = place.changing_caller()?;
+    let refusal = |error| place.refusal(&error);
     let (version, _) = history::find(&place, &caller, 1).await?;
-    let change =
-        Change::Put { name: name.to_vec(), value: restorable(&place, version.value)?, expected: expected(&place) };
-    place.change(caller, "restore", name, change).await.map_err(|error| place.refusal(&error))?;
+    let value = restorable(&place, version.value)?;
+    let value_type = version.value_type;
+    if place.context().form.bytes(ANYWAY_FIELD).is_none_or(<[u8]>::is_empty) {
+        let warning = syntax::warning(&place, syntax_of(name, value_type.as_deref()), &value).await.map_err(refusal)?;
+        if warning.is_some() {
+            return ask_restore(place.context().clone()).await;
+        }
+    }
+
+    let put = Change::Put { name: name.to_vec(), value, expected: expected(&place) };
+    let outcome = place
+        .run(|browser, collection| async move { browser.put_with_type(&caller, collection, put, value_type).await });
+    place.logged("restore", name, outcome.await).map_err(refusal)?;
     Ok(Done::Restored.redirect(place.item_link("item", name)))
 }
 
@@ -91,6 +113,13 @@ pub(super) async fn ask_delete(context: Context) -> Answer {
     if !entry.can_delete {
         return Err(Refusal::new(StatusCode::FORBIDDEN, place.say(words::NOT_DELETABLE)));
     }
+    if entry.is_parent
+        && place.collection.is_rooted
+        && let Some(folder) = place.folder_of_children(name)
+    {
+        return Ok(crate::redirect(&place.folder_link("delete-folder", &folder)));
+    }
+
     let content = html! {
         p { (place.say(words::DELETE_EFFECT)) }
         (place.notices(&entry.notices))
@@ -122,23 +151,40 @@ fn folder_to_delete(place: &Place) -> Result<(&[u8], Caller), Refusal> {
     Ok((folder, caller))
 }
 
+/// The item whose children a folder holds, in a collection that has one for each folder.
+async fn item_of_folder(place: &Place, caller: &Caller, folder: &[u8]) -> Result<Option<Entry>, Refusal> {
+    if !place.collection.is_rooted {
+        return Ok(None);
+    }
+    place.find(caller, &folder[..folder.len() - 1]).await.map_err(|error| place.refusal(&error))
+}
+
 pub(super) async fn ask_delete_folder(context: Context) -> Answer {
     let place = Place::of(context)?;
     let (folder, caller) = folder_to_delete(&place)?;
+    let item = item_of_folder(&place, &caller, folder).await?;
+    let item_stays = item.as_ref().is_some_and(|item| !item.can_delete);
+    let version = item.filter(|item| item.can_delete).map(|item| item.version);
     let counted = folder.to_vec();
     let turn = place.turn().await.map_err(|error| place.refusal(&error))?;
     let count = place.call(move |browser, collection| {
         let _turn = turn;
         browser.count(&caller, collection, &counted)
     });
-    let count = count.await.map_err(|error| place.refusal(&error))?;
+    let count = count.await.map_err(|error| place.refusal(&error))? + u64::from(version.is_some());
     if count == 0 {
         return Err(Refusal::not_found(place.say(words::EMPTY_FOLDER)));
     }
-    let content = html! { p { (place.say(words::DELETE_FOLDER_EFFECT)) " " strong id="items" { (count) } } };
+
+    let effect = if version.is_some() { words::DELETE_TREE_EFFECT } else { words::DELETE_FOLDER_EFFECT };
+    let content = html! {
+        p { (place.say(effect)) " " strong id="items" { (count) } }
+        @if item_stays { p { (place.say(words::PARENT_STAYS)) } }
+    };
     let input =
         html! { input id="count" name="count" inputmode="numeric" autocomplete="off" required pattern=(count); };
     let action = place.folder_link("delete-folder-confirmed", folder).with("expected", count.to_string());
+    let action = action.with_some("version", version);
     let question = Question::new(words::DELETE_FOLDER, content, action, place.folder_link("data", folder));
     let controls = html::field(place.say(words::TYPE_COUNT), input);
     Question { controls, is_deletion: true, ..question }.show(&place, folder)
@@ -151,8 +197,26 @@ pub(super) async fn delete_folder(context: Context) -> Answer {
     let Some(count) = place.context().form.number("count").filter(|typed| Some(*typed) == shown) else {
         return Err(Refusal::invalid(place.say(words::WRONG_COUNT)));
     };
+    let refusal = |error| place.refusal(&error);
+    let version = place.context().query.text("version");
+    if version.is_some()
+        && item_of_folder(&place, &caller, folder).await?.map(|item| item.version).as_deref() != version
+    {
+        return Err(refusal(BrowseError::new(BrowseErrorKind::Conflict, "the item has changed since it was read")));
+    }
+
+    let count = count.saturating_sub(version.is_some().into());
     let change = Change::DeleteFolder { folder: folder.to_vec(), count };
-    place.change(caller, "delete folder", folder, change).await.map_err(|error| place.refusal(&error))?;
+    place.change(caller.clone(), "delete folder", folder, change).await.map_err(refusal)?;
+
+    if let Some(version) = version {
+        let name = &folder[..folder.len() - 1];
+        let change = Change::Delete { name: name.to_vec(), expected: version.to_owned() };
+        // The usual sentence of an error says that nothing is changed.
+        place.change(caller, "delete", name, change).await.map_err(|error| {
+            Refusal::new(StatusCode::CONFLICT, words::parent_left(place.language(), html::visible(name), error))
+        })?;
+    }
     Ok(Done::Deleted.redirect(place.folder_link("data", place.parent(folder))))
 }
 
@@ -188,6 +252,7 @@ pub(super) async fn ask_action(context: Context) -> Answer {
     let controls = html! {
         @for (input, text) in &action.inputs {
             (html::field(&rows::label(&place.protocol, input), html! { input name=(form_name(input)) value=(text) autocomplete="off"; }))
+            (html::typed(&form_name(input), false))
         }
     };
     Question { controls, ..Question::new(action.title, content, target, place.item_link("item", name)) }

@@ -3,7 +3,7 @@
 //! The server keeps no draft: the browser does. Each form carries the value, and the version that it replaces.
 //! A refused draft returns in its editor with the status 200, because a proxy may replace the body of an error.
 
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use frontend::view::browser::{BrowseError, BrowseErrorKind, Caller, Change, Entry};
 use maud::{Markup, html};
 
@@ -50,14 +50,15 @@ pub(super) async fn edit(context: Context) -> Answer {
     let value = entry.value.as_deref().unwrap_or_default();
     check_size(&place, value).map_err(|error| place.refusal(&error))?;
     let holds_json = || notation::indented_json(value).is_some();
-    let syntax = syntax_name(syntax_of(name, &entry).or_else(|| holds_json().then_some(Syntax::Json)));
+    let syntax =
+        syntax_name(syntax_of(name, entry.value_type.as_deref()).or_else(|| holds_json().then_some(Syntax::Json)));
     let editor = Editor { place: &place, name: name.to_vec(), expected: Some(entry.version), folder: None, syntax };
     editor.page(words::EDIT, &html! { (place.notices(&entry.notices)) (editor.form(&Draft::of(value))) })
 }
 
 async fn edit_missing(place: &Place, caller: &Caller, name: &[u8]) -> Answer {
     let entry = place.new_item(caller, name).await.map_err(|error| place.refusal(&error))?;
-    let syntax = syntax_name(syntax_of(name, &entry));
+    let syntax = syntax_name(syntax_of(name, entry.value_type.as_deref()));
     let editor = Editor { place, name: name.to_vec(), expected: None, folder: None, syntax };
     let missing = html::notice(Tone::Warning, html! { p id="missing" { (place.say(editor_words::SAVING_CREATES)) } });
     editor.page(words::EDIT, &html! { (missing) (place.notices(&entry.notices)) (editor.form(&Draft::of(b""))) })
@@ -122,9 +123,18 @@ pub(super) async fn save(context: Context) -> Answer {
     editor.refused(&error, &draft)
 }
 
-/// The syntax of an item's type, or else that of its name.
-fn syntax_of(name: &[u8], entry: &Entry) -> Option<Syntax> {
-    entry.value_type.as_deref().and_then(Syntax::named).or_else(|| Syntax::of_name(name))
+/// The name of a new item. A typed name that starts with the separator is a whole path, as in the hints of the protocols.
+fn whole_name(place: &Place, folder: &[u8], typed: &[u8]) -> Vec<u8> {
+    match place.collection.separator {
+        Some(separator) if typed.first() == Some(&separator) => typed.to_vec(),
+        Some(separator) if folder.is_empty() && place.collection.is_rooted => [&[separator], typed].concat(),
+        _ => [folder, typed].concat(),
+    }
+}
+
+/// The syntax of a value's type, or else that of its item's name.
+pub(super) fn syntax_of(name: &[u8], value_type: Option<&str>) -> Option<Syntax> {
+    value_type.and_then(Syntax::named).or_else(|| Syntax::of_name(name))
 }
 
 fn syntax_name(syntax: Option<Syntax>) -> &'static str {
@@ -154,12 +164,16 @@ impl<'a> Editor<'a> {
             return Ok(Editor { place, name: name.to_vec(), expected: expected(place), folder: None, syntax });
         }
         let folder = place.folder()?;
-        let name = [folder, place.context().form.required("name")?].concat();
+        let name = whole_name(place, folder, place.context().form.required("name")?);
         Ok(Editor { place, name, expected: None, folder: Some(folder), syntax })
     }
 
     fn syntax(&self, entry: &Entry) -> Option<Syntax> {
-        if self.syntax.is_empty() { syntax_of(&self.name, entry) } else { Syntax::named(self.syntax) }
+        if self.syntax.is_empty() {
+            syntax_of(&self.name, entry.value_type.as_deref())
+        } else {
+            Syntax::named(self.syntax)
+        }
     }
 
     fn expects(&self, current: Option<&Entry>) -> bool {
@@ -180,8 +194,14 @@ impl<'a> Editor<'a> {
             Some(folder) => self.place.folder_link(page, folder),
             None => self.place.item_link(page, &self.name).with_some("expected", self.expected.as_ref()),
         };
-        let name = self.folder.map(|folder| name(&self.name[folder.len()..])).unwrap_or_default();
-        html::form(&self.place.context().viewer(), &action, html! { (name) (controls) })
+        let context = self.place.context();
+        let is_sent = context.method == Method::POST;
+        let fields = html! {
+            @if self.folder.is_some() { (name(context.form.bytes("name").unwrap_or_default())) (html::typed("name", is_sent)) }
+            (html::typed("value", is_sent))
+            (controls)
+        };
+        html::form(&context.viewer(), &action, fields)
     }
 
     fn cancel_link(&self) -> Link {
@@ -192,8 +212,7 @@ impl<'a> Editor<'a> {
     }
 
     fn page(&self, title: Text, content: &Markup) -> Answer {
-        let title = html! { (self.place.say(title)) @if !self.name.is_empty() { " " (self.place.title(&self.name)) } };
-        let body = html! { (html::heading(title, html! {})) (content) };
+        let body = html! { (self.place.heading(title, &self.name)) (content) };
         // A name that is too long for a link must not get into the links of its path.
         self.place.context().show(self.place.page(&self.name[..self.name.len().min(NAME_BYTES_MAX)], &body))
     }
@@ -256,6 +275,7 @@ impl<'a> Editor<'a> {
         if !self.expects(current.as_ref()) {
             return self.conflict(current, &value, draft).await;
         }
+        place.check_put(caller, &self.name, &value).await?;
         let entry = match current {
             Some(entry) => entry,
             None => place.new_item(caller, &self.name).await?,
@@ -285,6 +305,11 @@ impl<'a> Editor<'a> {
     /// The current value beside the draft. The new editor expects the current version, and leads to a further preview.
     async fn conflict(&self, current: Option<Entry>, value: &[u8], draft: &Draft) -> Result<Answer, BrowseError> {
         let place = self.place;
+        // The other change may be the user's own, from a form that was sent before.
+        if current.as_ref().and_then(|entry| entry.value.as_deref()) == Some(value) {
+            return Ok(Ok(Done::Same.redirect(place.item_link("item", &self.name))));
+        }
+
         let sentence = match (&current, &self.expected) {
             (None, _) => words::DELETED_MEANWHILE,
             (Some(_), None) => words::EXISTS_ALREADY,

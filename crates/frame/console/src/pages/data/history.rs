@@ -1,10 +1,10 @@
 //! History of an item: the list of its versions, and one version with its differences from the one before.
 
-use frontend::view::browser::{Caller, History, HistoryQuery, Version};
+use frontend::view::browser::{Caller, Entry, History, HistoryQuery, Version};
 use maud::{Markup, html};
 
 use super::item::{Tab, tabs};
-use super::list::pager;
+use super::pager::pager;
 use super::place::Place;
 use super::rows::{self, Columns};
 use super::value;
@@ -39,6 +39,14 @@ pub(super) fn version_link(place: &Place, page: &'static str, name: &[u8], versi
     place.item_link(page, name).with("version", &version.id)
 }
 
+/// `entry` is the item now.
+async fn may_restore(place: &Place, caller: &Caller, name: &[u8], entry: Option<&Entry>) -> bool {
+    match entry {
+        Some(entry) => place.may_change() && entry.can_put,
+        None => place.may_create_in(caller, place.parent(name)).await,
+    }
+}
+
 pub(super) async fn list(context: Context) -> Answer {
     let place = Place::of(context)?;
     let name = place.name()?;
@@ -46,8 +54,12 @@ pub(super) async fn list(context: Context) -> Answer {
     let start = place.context().query.bytes("start");
     let history = read(&place, &caller, start, VERSIONS_MAX).await?;
     let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
-    let may_restore = place.may_change() && entry.as_ref().is_none_or(|entry| entry.can_put);
-    let current = entry.as_ref().and_then(|entry| entry.value.as_ref());
+    let may_restore = may_restore(&place, &caller, name, entry.as_ref()).await;
+    let is_current = |version: &Version| {
+        entry.as_ref().is_some_and(|entry| {
+            entry.value == version.value && (version.value_type.is_none() || entry.value_type == version.value_type)
+        })
+    };
 
     let columns = Columns::of(history.versions.iter().map(|version| &version.fields));
     let table = Table::new("versions").column(place.say(words::CHANGE)).column(place.say(words::TIME));
@@ -56,7 +68,7 @@ pub(super) async fn list(context: Context) -> Answer {
         let link = html! { a href=(version_link(&place, "version", name, version)) { (html::name(&version.id)) } };
         let time = version.unix_milliseconds.map(html::time).unwrap_or_default();
         let restore = html! {
-            @if version.value.is_some() && version.value.as_ref() == current {
+            @if version.value.is_some() && is_current(version) {
                 span.quiet { (place.say(words::AS_CURRENT)) }
             } @else if version.value.is_some() && may_restore {
                 a.restore href=(version_link(&place, "restore", name, version)) { (place.say(words::RESTORE)) }
@@ -97,11 +109,13 @@ pub(super) async fn version(context: Context) -> Answer {
         let compared = value::differences(&place, old, version.value.as_deref().unwrap_or_default()).await;
         compared.map_err(|error| place.refusal(&error))?
     };
+    let entry = place.find(&caller, name).await.map_err(|error| place.refusal(&error))?;
+    let may_restore = may_restore(&place, &caller, name, entry.as_ref()).await;
     let tools = html! {
         @if let Some(previous) = previous {
             (place.button("previous", &version_link(&place, "version", name, previous), words::PREVIOUS_VERSION))
         }
-        @if place.may_change() && version.value.is_some() {
+        @if may_restore && version.value.is_some() {
             (place.button("restore", &version_link(&place, "restore", name, &version), words::RESTORE))
         }
     };
@@ -114,7 +128,7 @@ pub(super) async fn version(context: Context) -> Answer {
         (rows::facts(&place.protocol, &version.fields))
         (html::section("differences", place.say(words::CHANGES_OF_VERSION), differences))
         @if let Some(value) = &version.value {
-            (html::section("content-of-version", place.say(words::VALUE), value::show(&place, value, None, &link("version"), &link("download"))))
+            (html::section("content-of-version", place.say(words::VALUE), value::show(&place, value, version.value_type.as_deref(), &link("version"), &link("download"))))
         }
     };
     place.context().show(place.page(name, &body))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
-use frontend::view::browser::{Action, Entry, Row, Table};
+use frontend::view::browser::{Action, Caller, Entry, Row, Table};
 use maud::{Markup, html};
 
 use super::place::Place;
@@ -63,8 +63,9 @@ pub(super) async fn show(context: Context) -> Answer {
         @if let Some(shown) = display_name { (html::text(shown)) " " span.note { (html::name(name)) } } @else { (place.title(name)) }
         (rows::badge(place.language(), entry.and_then(|entry| entry.severity)))
     };
+    let tools = html! { @if let Some(entry) = entry { (child_button(&place, &caller, name).await) (tools(&place, name, entry)) } };
     let body = html! {
-        (html::live("title", html::heading(title, entry.map(|entry| tools(&place, name, entry)).unwrap_or_default())))
+        (html::live("title", html::heading(title, tools)))
         (tabs(&place, name, entry.is_some_and(|entry| explain::subject(&place, entry).is_some()), Tab::Item))
         (html::live("notices", entry.map(|entry| place.notices(&entry.notices)).unwrap_or_default()))
         (html::live_list("replica-grid", placement))
@@ -94,6 +95,16 @@ pub(super) fn tabs(place: &Place, name: &[u8], has_subject: bool, current: Tab) 
         .map(|(tab, page, title, _)| (place.item_link(page, name), place.say(title).to_owned(), tab == current))
         .collect();
     html! { @if tabs.len() > 1 { div id="views" { (html::tabs(place.say(words::VIEWS), tabs)) } } }
+}
+
+/// In a collection whose folders are items, a leaf has no list in which to create a child.
+async fn child_button(place: &Place, caller: &Caller, name: &[u8]) -> Markup {
+    match place.folder_of_children(name) {
+        Some(folder) if place.collection.is_rooted && place.may_create_in(caller, &folder).await => {
+            place.button("add-child", &place.folder_link("create", &folder), words::ADD_CHILD)
+        }
+        _ => html! {},
+    }
 }
 
 fn tools(place: &Place, name: &[u8], entry: &Entry) -> Markup {

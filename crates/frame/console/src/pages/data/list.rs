@@ -4,8 +4,8 @@ use axum::http::{HeaderValue, header};
 use frontend::view::browser::{Caller, Filter, Folder, Listing, Query, Row, RowKind, Search};
 use maud::{Markup, html};
 
+use super::pager::{TRAIL, pager};
 use super::place::{NAME_BYTES_MAX, Place};
-use super::protocol::Protocol;
 use super::{choices, index, rows, sizes, task};
 use crate::html::{self, Tone};
 use crate::query::Link;
@@ -96,23 +96,12 @@ pub(super) async fn show(context: Context) -> Answer {
         (pager(&place.protocol, &list.link(), next.clone(), &list.progress(&listing, read)))
     };
     let mut response = place.context().show(place.page(list.folder, &body))?;
+    // The way back leaves out a page without rows.
+    let goes_on = goes_on.map(|next| next.clone().with_some(TRAIL, query.bytes(TRAIL)));
     if let Some(refresh) = goes_on.and_then(|next| HeaderValue::try_from(format!("{PAUSE_SECONDS}; url={next}")).ok()) {
         response.headers_mut().insert(header::REFRESH, refresh);
     }
     Ok(response)
-}
-
-/// The links to the first and the next page of a list, after a note.
-pub(super) fn pager(protocol: &Protocol, first: &Link, next: Option<Link>, note: &str) -> Markup {
-    html! {
-        div.row {
-            @if !note.is_empty() { span.note id="progress" { (note) } }
-            @if protocol.context.query.bytes("start").is_some() {
-                a.button id="first" href=(first) { (protocol.say(words::FIRST_PAGE)) }
-            }
-            @if let Some(next) = next { a.button id="next" rel="next" href=(next) { (protocol.say(words::NEXT_PAGE)) } }
-        }
-    }
 }
 
 impl<'a> List<'a> {
@@ -145,9 +134,11 @@ impl<'a> List<'a> {
         let place = self.place;
         let is_below_top = place.collection.top_folders.is_some() && !self.folder.is_empty();
         let search = Search { text: self.find.to_vec(), in_values: self.mode == Mode::Values };
+        // The start of a name may be a whole path.
+        let prefix = self.find.strip_prefix(self.folder).unwrap_or(self.find);
         let query = Query {
             folder: self.folder.to_vec(),
-            prefix: if self.is_search() { Vec::new() } else { self.find.to_vec() },
+            prefix: if self.is_search() { Vec::new() } else { prefix.to_vec() },
             search: self.is_search().then_some(search),
             with_deleted: self.with_deleted,
             start: place.context().query.bytes("start").unwrap_or_default().to_vec(),

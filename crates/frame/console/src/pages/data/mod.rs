@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `protocol`, `place` | the protocol and the collection of a request: links, calls and errors |
-//! | `index`, `list`, `choices` | all protocols; a folder or a search; its top folder and its selected rows |
+//! | `index`, `list`, `choices`, `pager` | all protocols; a folder or a search; its top folder and its selected rows; its other pages |
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
 //! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
@@ -29,6 +29,7 @@ mod index;
 mod item;
 mod list;
 mod notation;
+mod pager;
 mod place;
 mod protocol;
 mod restore;
@@ -41,7 +42,15 @@ mod tests;
 mod value;
 
 pub(crate) use self::clients::ItemAnswers;
+use crate::query::{Link, Query};
 use crate::{Need, Routes};
+
+/// The page of the item or the folder that a query names.
+pub(crate) fn subject_link(query: &Query) -> Option<Link> {
+    let page = if query.bytes("name").is_some() { "item" } else { "data" };
+    let link = Link::to(page).with("protocol", query.bytes("protocol")?);
+    Some(["collection", "name", "folder"].into_iter().fold(link, |link, name| link.with_some(name, query.bytes(name))))
+}
 
 pub(crate) fn routes(routes: &mut Routes) {
     routes.page("data", Need::Data, list::show);

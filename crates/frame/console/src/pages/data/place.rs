@@ -29,18 +29,21 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy)]
 pub(super) enum Done {
     Saved,
+    /// The item had the value already, perhaps from the same form.
+    Same,
     Restored,
     Deleted,
     Acted,
 }
 
 impl Done {
-    const ALL: [Done; 4] = [Done::Saved, Done::Restored, Done::Deleted, Done::Acted];
+    const ALL: [Done; 5] = [Done::Saved, Done::Same, Done::Restored, Done::Deleted, Done::Acted];
 
     /// Its name in a query, and its sentence.
     fn texts(self) -> (&'static str, Text) {
         match self {
             Done::Saved => ("saved", words::SAVED),
+            Done::Same => ("same", words::SAME_ALREADY),
             Done::Restored => ("restored", words::RESTORED),
             Done::Deleted => ("deleted", words::DELETED_NOW),
             Done::Acted => ("acted", words::ACTED),
@@ -110,6 +113,11 @@ impl Place {
     pub(super) fn title(&self, name: &[u8]) -> Markup {
         let Some((top, rest)) = self.split_top(name) else { return html::name(name) };
         html! { span.top-folder { (html::text(top)) } @if !rest.is_empty() { " " (html::name(rest)) } }
+    }
+
+    /// The heading of a page about an item or a folder. The top folder has no name.
+    pub(super) fn heading(&self, title: Text, name: &[u8]) -> Markup {
+        html::heading(html! { (self.say(title)) @if !name.is_empty() { " " (self.title(name)) } }, html! {})
     }
 
     /// The item that the query names.
@@ -258,6 +266,22 @@ impl Place {
         self.call(move |browser, collection| browser.new_item(&caller, collection, &name)).await
     }
 
+    /// Whether a page offers to create items in a folder.
+    pub(super) async fn may_create_in(&self, caller: &Caller, folder: &[u8]) -> bool {
+        let caller = caller.clone();
+        let folder = folder.to_vec();
+        let offers = self.call(move |browser, collection| browser.folder(&caller, collection, &folder));
+        self.may_change() && offers.await.is_ok_and(|offers| !offers.is_read_only)
+    }
+
+    /// Refuses a value that the protocol would not save.
+    pub(super) async fn check_put(&self, caller: &Caller, name: &[u8], value: &[u8]) -> BrowseResult<()> {
+        let caller = caller.clone();
+        let name = name.to_vec();
+        let value = value.to_vec();
+        self.call(move |browser, collection| browser.check_put(&caller, collection, &name, &value)).await
+    }
+
     /// One item, which must exist.
     pub(super) async fn read(&self, caller: &Caller, name: &[u8]) -> Result<Entry, Refusal> {
         let found = self.find(caller, name).await.map_err(|error| self.refusal(&error))?;
@@ -298,11 +322,15 @@ impl Place {
         subject: &[u8],
         change: Change,
     ) -> BrowseResult<()> {
-        let protocol = self.protocol.name();
-        let collection = self.collection.name;
         let outcome =
             self.run(|browser, collection| async move { browser.change(&caller, collection, change).await }).await;
-        let subject = [collection.as_bytes(), b" ", subject].concat();
+        self.logged(action, subject, outcome)
+    }
+
+    /// Writes the log line of a change, and returns its outcome.
+    pub(super) fn logged(&self, action: &str, subject: &[u8], outcome: BrowseResult<()>) -> BrowseResult<()> {
+        let protocol = self.protocol.name();
+        let subject = [self.collection.name.as_bytes(), b" ", subject].concat();
         match &outcome {
             Ok(()) => self.context().log_change(action, Some(protocol), &subject, Ok(())),
             Err(error) => self.context().log_failure(action, protocol, &subject, error),
@@ -318,6 +346,10 @@ impl Place {
 
     /// The meaning of the error in the user's language, and then the protocol's own sentence.
     pub(super) fn sentence(&self, error: &BrowseError) -> String {
+        let protocol = self.protocol.base().name;
+        if error.kind == BrowseErrorKind::LoginNeeded && self.context().has_login_to(protocol) {
+            return crate::words::login::ended(self.language(), protocol);
+        }
         words::refused(self.language(), self.say(meaning(error.kind).1), &error.message)
     }
 

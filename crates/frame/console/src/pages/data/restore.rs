@@ -68,7 +68,7 @@ pub(super) async fn write(place: &Place, caller: &Caller, items: Vec<Saved>) -> 
     let protocol = place.protocol.name();
     match &outcome {
         Ok(_) => place.context().log_change("restore folder", Some(protocol), &subject, Ok(())),
-        Err(error) => place.context().log_change("restore folder", Some(protocol), &subject, Err(error)),
+        Err(error) => place.context().log_failure("restore folder", protocol, &subject, error),
     }
     outcome
 }

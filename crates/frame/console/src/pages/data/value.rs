@@ -116,10 +116,24 @@ pub(super) async fn differences(place: &Place, old: &[u8], new: &[u8]) -> Browse
         };
         let old = plain(old);
         let new = plain(new);
+        let [old, new] = as_indented_json(&old, &new).unwrap_or([old, new]);
         let marks_line_ends = !old.is_empty() && !new.is_empty() && old.ends_with(b"\n") != new.ends_with(b"\n");
         diff_table(language, &Diff::of(&old, &new), marks_line_ends)
     });
     compared.await.map_err(|error| BrowseError::new(BrowseErrorKind::Unavailable, error))
+}
+
+/// Two values of JSON as the page of an item shows them. `None` for other values, and if that would hide all differences.
+fn as_indented_json(old: &[u8], new: &[u8]) -> Option<[Vec<u8>; 2]> {
+    let shown = |value: &[u8]| {
+        if value.is_empty() || value.trim_ascii().contains(&b'\n') {
+            Some(value.to_vec())
+        } else {
+            indented_json(value)
+        }
+    };
+    let both = [shown(old)?, shown(new)?];
+    (both[0] != both[1]).then_some(both)
 }
 
 fn diff_table(language: Language, diff: &Diff, marks_line_ends: bool) -> Markup {

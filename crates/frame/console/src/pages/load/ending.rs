@@ -6,6 +6,7 @@ use std::time::Duration;
 use admin::activity::{ConnectionChoice, ConnectionReport};
 use admin::client::HttpError;
 use axum::http::StatusCode;
+use frontend::audit::Outcome;
 use frontend::view::Text;
 use maud::{Markup, html};
 
@@ -135,7 +136,9 @@ pub(super) async fn end(context: Context) -> Answer {
     let report: Option<&ConnectionReport> = ended.as_ref().ok();
     let subject = format!("{} at {}", report.map_or(&target.id, |report| &report.address), target.member);
     let outcome = ended.as_ref().map(drop).map_err(|(_, sentence)| sentence as &dyn Display);
-    context.log_change("end connection", report.map(|report| &*report.protocol), subject.as_bytes(), outcome);
+    let is_unanswered = matches!(ended, Err((StatusCode::BAD_GATEWAY, _)));
+    let failure = if is_unanswered { Outcome::Unknown } else { Outcome::Failed };
+    context.log("end connection", report.map(|report| &*report.protocol), subject.as_bytes(), outcome, failure);
     let done = words::ended(language, ended.map_err(refusal)?.address);
     let content = html! {
         (html::notice(Tone::Well, html! { p id="done" { (html::text(done)) } }))

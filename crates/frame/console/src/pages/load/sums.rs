@@ -17,6 +17,10 @@ pub(super) struct Load {
 
 impl Load {
     fn add(&mut self, totals: Totals, window_microseconds: u64) {
+        // A new client has sent nothing before it connected. The age is 0 in the report of an older member.
+        let is_age_known = totals.closed_connections == 0 && totals.oldest_connection_microseconds > 0;
+        let age = if is_age_known { totals.oldest_connection_microseconds } else { u64::MAX };
+        let window_microseconds = window_microseconds.min(age);
         let per = |count: u64, seconds: u64| {
             let scaled = u128::from(count) * u128::from(seconds * SECOND_MICROSECONDS);
             u64::try_from(scaled.div_ceil(window_microseconds.max(SECOND_MICROSECONDS).into())).unwrap_or(u64::MAX)

@@ -53,6 +53,18 @@ fn a_talker_is_the_sum_of_its_rates_on_all_members() {
 }
 
 #[test]
+fn the_rate_of_a_new_client_covers_only_the_time_since_it_connected() {
+    let mut report = talkers(60, &[("new", 60)]);
+    report.talkers[0].totals.oldest_connection_microseconds = 3_000_000;
+    report.connections[0].totals = report.talkers[0].totals;
+    assert_eq!(sums::talkers(&[&report], Measure::Requests)[0].1.requests_per_minute, 1200);
+    assert_eq!(sums::connections(&[&report], Measure::Requests)[0].2.requests_per_minute, 1200);
+
+    report.talkers[0].totals.closed_connections = 1;
+    assert_eq!(sums::talkers(&[&report], Measure::Requests)[0].1.requests_per_minute, 60, "it was there before");
+}
+
+#[test]
 fn the_time_of_a_protocol_is_an_amount_of_cores_and_no_share() {
     let mut reports = [talkers(60, &[]), talkers(10, &[])];
     for report in &mut reports {

@@ -6,7 +6,7 @@ use plumbing::address::port_part;
 
 use super::order::{Kind, port_field};
 use super::recovery::file_word;
-use crate::html::{Page, Section, Tone, button, command, field, heading, hidden, notice, text, visible};
+use crate::html::{Page, Section, Tone, button, command, field, heading, hidden, notice, text, typed, visible};
 use crate::query::Link;
 use crate::words::members as words;
 use crate::{Answer, Context, Refusal};
@@ -25,7 +25,7 @@ pub(super) fn form(context: &Context, refusal: Option<&str>) -> Page {
             input id=(name) name=(name) value=[value] placeholder=[example] required[is_required] maxlength="255"
                 autocomplete="off" spellcheck="false";
         };
-        field(label, control)
+        html! { (field(label, control)) (typed(name, false)) }
     };
     let own = context.admin().report().and_then(|own| own.members.into_iter().find(|member| member.name == own.name));
     let port = |label: &str, port: &str, is_required: bool| {

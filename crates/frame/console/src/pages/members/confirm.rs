@@ -5,6 +5,7 @@ use std::fmt::Display;
 use admin::preview::{Preview, Progress, Quorum};
 use admin::{Failed, Order, PEER, Report};
 use axum::http::StatusCode;
+use frontend::audit::Outcome;
 use maud::{Markup, html};
 use node::Failure;
 
@@ -176,7 +177,11 @@ pub(super) async fn carry_out(context: Context) -> Answer {
     }
     let outcome = admin.order_previewed(admin.handle().ok_or(Refusal::Starting)?, order.clone(), &seen).await;
     let logged = outcome.as_ref().map(drop).map_err(|failed| failed as &dyn Display);
-    context.log_change(&format!("member {}", kind.name()), None, member.as_bytes(), logged);
+    let failure = match &outcome {
+        Err(Failed::Unanswered(failure)) => failure.into(),
+        _ => Outcome::Failed,
+    };
+    context.log(&format!("member {}", kind.name()), None, member.as_bytes(), logged, failure);
     match outcome {
         // The browser could not load another page.
         Ok(_) if *kind == Kind::Remove && member == admin.member() => {

@@ -43,6 +43,8 @@ const FIRST_LOG: usize = 1;
 const FIRST_AUDIT: usize = 1000;
 /// The operation of `conclave snapshot save` in the audit log.
 const BACKUP_OPERATION: &str = "GET /snapshot";
+/// The interval at which an open page reads the events again.
+const REFRESH: Duration = Duration::from_secs(5);
 /// The page waits this long for one of `console.scans`.
 const TURN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -138,9 +140,9 @@ async fn show(context: Context) -> Answer {
                 }
             }))
         }
-        (results(found, &filter, &TopFolders::of(&context)))
+        (html::live_list("events", results(found, &filter, &TopFolders::of(&context))))
     };
-    context.show(Page::new(Section::Timeline, language.of(words::TITLE), body))
+    context.show(Page::new(Section::Timeline, language.of(words::TITLE), body).live(REFRESH))
 }
 
 /// The steps of an election are on the page Why.

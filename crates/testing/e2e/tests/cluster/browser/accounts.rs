@@ -50,7 +50,7 @@ fn change_own_password(jobs: &Jobs, page: &str) {
     jobs.fill(&[&[("current_password", PASSWORD)], &NEW_PASSWORD[..]].concat());
     assert!(jobs.text("#result").contains("Log in again"));
     jobs.open(page);
-    assert!(jobs.has("#login-link"), "the old login still works");
+    assert!(jobs.has("#login-ended") && jobs.has("#login-user"), "the old login still works");
 }
 
 /// The status of a publication in the namespace production, by a user of Nacos's port.

@@ -22,7 +22,7 @@ fn first_instance(jobs: &Jobs) -> [Value; 2] {
     [instance["weight"].clone(), instance["metadata"].clone()]
 }
 
-fn register(jobs: &Jobs, service: &str, host: u8, further: &str) {
+pub(super) fn register(jobs: &Jobs, service: &str, host: u8, further: &str) {
     jobs.nacos(
         "POST",
         &format!("/v1/ns/instance?ephemeral=false&port=8080&serviceName={service}&ip=10.0.0.{host}&{further}"),
@@ -88,7 +88,7 @@ fn list_the_unhealthy(jobs: &Jobs) {
 }
 
 /// A client of ZooKeeper with a session of an hour.
-fn connect(jobs: &Jobs) -> TcpStream {
+pub(super) fn connect(jobs: &Jobs) -> TcpStream {
     let mut socket = TcpStream::connect(&jobs.member().zookeeper).unwrap();
     let request =
         [&44_i32.to_be_bytes()[..], &[0; 12], &3_600_000_i32.to_be_bytes(), &[0; 8], &16_i32.to_be_bytes(), &[0; 16]];
@@ -104,7 +104,7 @@ fn answers_a_ping(socket: &mut TcpStream) -> bool {
 }
 
 /// The query of a connection's preview, from the page Clients.
-fn find(jobs: &Jobs, socket: &TcpStream) -> String {
+pub(super) fn find(jobs: &Jobs, socket: &TcpStream) -> String {
     jobs.browser.open("clients?protocol=zookeeper").unwrap();
     let script =
         "return [...document.querySelectorAll('#connections tr')].find((row) => row.textContent.includes(arguments[0]))

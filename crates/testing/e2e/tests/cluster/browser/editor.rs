@@ -15,7 +15,7 @@ fn run(jobs: &Jobs, script: &str) -> Value {
     jobs.browser.run(&format!("{start} return {script}"), &[]).unwrap()
 }
 
-fn asks_before_leaving(jobs: &Jobs) -> bool {
+pub(super) fn asks_before_leaving(jobs: &Jobs) -> bool {
     run(jobs, "!dispatchEvent(new Event('beforeunload', { cancelable: true }))") == true
 }
 
@@ -168,6 +168,10 @@ fn hide_the_draft_from_other_users(jobs: &Jobs) {
     assert_eq!(run(jobs, "area.value"), "changed: meanwhile");
     assert!(!jobs.has("#draft > :not([hidden])"));
     assert_eq!(drafts(jobs), 1);
+    run(jobs, "window.confirm = () => false, null");
+    jobs.browser.click("#log-out").unwrap();
+    assert_eq!(drafts(jobs), 1, "a logout asks first");
+    run(jobs, "window.confirm = () => true, null");
     jobs.follow("#log-out");
     assert_eq!(drafts(jobs), 0);
 }

@@ -113,6 +113,11 @@ impl Jobs {
         assert!(!self.has("#error"), "{}", self.text("main"));
     }
 
+    /// Decides whether the next pages run their scripts.
+    pub(super) fn allow_scripts(&self, is_allowed: bool) {
+        self.browser.devtools("Emulation.setScriptExecutionDisabled", &json!({ "value": !is_allowed })).unwrap();
+    }
+
     /// Loads a page, and ends its live updates.
     pub(super) fn open(&self, page: &str) {
         self.browser.open(page).unwrap();

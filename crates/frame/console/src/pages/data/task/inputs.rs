@@ -82,8 +82,14 @@ pub(super) fn carried(input: &Input, bytes: &[u8]) -> Markup {
     match input.kind {
         InputKind::Password => html! {},
         InputKind::File(_) => html::hidden(&carried_name(input), URL_SAFE_NO_PAD.encode(bytes)),
-        _ => html::hidden(&field_name(input), bytes),
+        _ => html! { (html::hidden(&field_name(input), bytes)) (mark(input, bytes != input.initial.as_bytes())) },
     }
+}
+
+/// Marks an input that holds typed text. With `is_sent`, the page has that text from a form before.
+pub(super) fn mark(input: &Input, is_sent: bool) -> Markup {
+    let is_text = matches!(input.kind, InputKind::Line | InputKind::Lines | InputKind::Value(_));
+    html! { @if is_text { (html::typed(&field_name(input), is_sent)) } }
 }
 
 /// A short input as a preview repeats it.

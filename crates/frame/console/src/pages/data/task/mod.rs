@@ -289,10 +289,12 @@ impl<'a> Step<'a> {
         parts.retain(|part| !part.is_empty());
         let failure = result.map_or_else(Some, |result| result.failure.as_ref());
         let outcome = failure.map_or(Ok(()), |error| Err(error as &dyn Display));
-        match result {
-            Ok(_) => context.log_change(request.task, Some(protocol), &parts.join(&b' '), outcome),
-            Err(error) => context.log_failure(request.task, protocol, &parts.join(&b' '), error),
-        }
+        let failed = match failure {
+            Some(error) if error.kind == BrowseErrorKind::OutcomeUnknown => Outcome::Unknown,
+            _ if result.is_ok_and(|result| !result.changed.is_empty()) => Outcome::Partial,
+            _ => Outcome::Failed,
+        };
+        context.log(request.task, Some(protocol), &parts.join(&b' '), outcome, failed);
 
         // A download changes nothing, so its lines name the selection.
         let is_exported = !changes(self.task) && self.task.scope != Scope::Item;

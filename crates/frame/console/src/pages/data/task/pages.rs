@@ -67,7 +67,10 @@ impl Step<'_> {
         let controls = html! {
             (self.picks()) (html::hidden(FILLED, "1"))
             @if has_draft { (editor::draft_notices(place, self.step_link("task"))) }
-            @for input in &self.inputs { (inputs::control(place, input, sent(input.name))) }
+            @for input in &self.inputs {
+                (inputs::control(place, input, sent(input.name)))
+                @if !is_report { (inputs::mark(input, sent(input.name).is_some_and(|sent| sent != input.initial.as_bytes()))) }
+            }
             (self.buttons(&html! { button class=(class) id="next-step" type="submit" { (title) } }))
         };
         if is_report && self.selection().is_empty() {

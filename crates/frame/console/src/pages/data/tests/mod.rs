@@ -274,6 +274,54 @@ async fn lists_have_pages_and_a_search_goes_on_until_it_is_stopped() {
 }
 
 #[tokio::test]
+async fn each_page_of_a_list_leads_back_to_the_one_before() {
+    let visitor = with_key(&[]).await;
+    for number in 0..801 {
+        visitor.store.write(format!("{number:03}").as_bytes(), Some(b""));
+    }
+    let mut shown = visitor.get(page("data")).await;
+    let mut first_rows = Vec::new();
+    while shown.has("next") {
+        first_rows.push(shown.link("item"));
+        shown = visitor.get(shown.links().last().unwrap()).await;
+    }
+    assert_eq!(first_rows.len(), 4);
+    while let Some(first_row) = first_rows.pop() {
+        let previous = shown.links().into_iter().nth_back(shown.has("next").into());
+        shown = visitor.get(previous.unwrap()).await;
+        assert_eq!(shown.link("item"), first_row);
+    }
+    assert!(!shown.has("previous-page"));
+}
+
+#[tokio::test]
+async fn a_form_acts_once_but_runs_again_after_a_refusal() {
+    let visitor = with_key(&[b"old"]).await;
+    let link = visitor.get(item("item", "a/k")).await.link("action");
+    let question = visitor.get(&link).await;
+    let send = || Box::pin(visitor.submit(&question, "action-confirmed", &[("input-suffix", "typed")]));
+    *visitor.store.refusal.lock().unwrap() = Some(BrowseErrorKind::NoLeader);
+    let refused = send().await;
+    assert!(refused.status == 503 && refused.text().contains("typed</textarea>"), "{}", refused.text());
+
+    *visitor.store.refusal.lock().unwrap() = None;
+    let (first, second) = tokio::join!(send(), send());
+    assert_eq!([first.status, second.status, send().await.status], [303; 3]);
+    assert_eq!(visitor.store.versions(b"a/k").len(), 2);
+    visitor.submit(&visitor.get(&link).await, "action-confirmed", &[("input-suffix", "typed")]).await;
+    assert_eq!(visitor.store.versions(b"a/k").len(), 3, "a new page has a new form");
+}
+
+#[tokio::test]
+async fn a_preview_that_is_sent_again_after_its_save_is_no_conflict() {
+    let visitor = with_key(&[b"old"]).await;
+    let editor = visitor.get(item("edit", "a/k")).await;
+    let preview = || visitor.submit(&editor, "preview", &[("value", "new")]);
+    visitor.submit(&preview().await, "save", &[]).await;
+    assert!(visitor.get(preview().await.header("location")).await.text().contains("has this value already"));
+}
+
+#[tokio::test]
 async fn a_list_shows_units_and_needs_a_served_protocol() {
     let visitor = with_key(&[b""]).await;
     assert!(visitor.get(page("data").with("folder", "a/")).await.text().contains("2 KiB"));

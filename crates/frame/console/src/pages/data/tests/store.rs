@@ -96,7 +96,7 @@ impl Store {
         self.versions(name).pop()?
     }
 
-    fn versions(&self, name: &[u8]) -> Versions {
+    pub(super) fn versions(&self, name: &[u8]) -> Versions {
         self.keys.lock().unwrap().get(name).cloned().unwrap_or_default()
     }
 

@@ -166,8 +166,10 @@ async fn a_password_never_returns_and_needs_a_confidential_connection() {
 #[tokio::test]
 async fn wrong_current_passwords_count_as_failed_logins() {
     let visitor = start(Mode::Change).await;
-    let form = visitor.get(format!("task?{LIST}&task=guess")).await;
-    let guess = async |text| visitor.submit(&form, "task-confirmed", &[("input-current_password", text)]).await;
+    let guess = async |text| {
+        let form = visitor.get(format!("task?{LIST}&task=guess")).await;
+        visitor.submit(&form, "task-confirmed", &[("input-current_password", text)]).await
+    };
     for _ in 0..Settings::default().login_attempts {
         assert_eq!(guess("right").await.status, 303);
         assert_shows(&guess("wrong").await, "refusal");
