@@ -143,6 +143,14 @@ impl Context {
         Ok(Caller { sees_all: false, ..self.caller_if(self.has_session_for(protocol), protocol)? })
     }
 
+    /// The caller for the undo of a deletion. An authenticated operator needs no login to the protocol: it can already load a backup.
+    pub(crate) fn restoring_caller(&self, protocol: &str) -> Result<Caller, Refusal> {
+        let caller = self.changing_caller(protocol)?;
+        let staff = self.session.as_ref().and_then(|session| session.staff.as_ref());
+        let is_operator = staff.is_some_and(|staff| staff.role == Role::Operator && staff.is_authenticated);
+        Ok(Caller { sees_all: is_operator && caller.login.is_none(), ..caller })
+    }
+
     /// The caller for a login, which needs no right.
     pub(crate) fn login_caller(&self, protocol: &str) -> Caller {
         let login = self.session.as_ref().and_then(|session| session.logins.get(protocol).cloned());

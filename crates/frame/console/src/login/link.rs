@@ -82,8 +82,14 @@ async fn issue(
         return (StatusCode::BAD_REQUEST, format!("invalid seconds {seconds}: use 1 to {LINK_SECONDS_MAX}\n"))
             .into_response();
     }
-    let account = caller.and_then(|Extension(caller)| caller.account).filter(|account| account.role == Role::Operator);
-    let staff = account.map_or_else(Staff::operator, Staff::from);
+    let staff = match caller {
+        Some(Extension(Caller { account: Some(account), .. })) if account.role == Role::Operator => account.into(),
+        // A caller with a name and without an account has shown a certificate.
+        Some(Extension(Caller { account: None, name, .. })) => {
+            Staff { is_authenticated: !name.is_empty(), ..Staff::operator() }
+        }
+        _ => Staff::operator(),
+    };
     let code = lock(&console.logins.codes).issue(Instant::now() + Duration::from_secs(seconds), staff);
     let path = format!("console/{}", Link::to(ENTER).with("code", code));
     let listen = console.settings.listen.first().cloned();

@@ -122,7 +122,8 @@ impl Console {
         };
         let form_token = secret::derive(&logins.proxy_secret, &name);
         let ends = now + self.settings.session_timeout;
-        Some(Arc::new(Session::by_proxy(stored.as_deref(), Staff { name, role, account: None }, form_token, ends)))
+        let staff = Staff { name, role, account: None, is_authenticated: true };
+        Some(Arc::new(Session::by_proxy(stored.as_deref(), staff, form_token, ends)))
     }
 }
 

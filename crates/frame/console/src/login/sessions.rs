@@ -18,18 +18,20 @@ pub(crate) struct Staff {
     pub(crate) role: Role,
     /// The session ends when this account is revoked.
     pub(crate) account: Option<Account>,
+    /// A password, a certificate or a proxy has proved the role. `admin.anonymous_role` proves nothing.
+    pub(crate) is_authenticated: bool,
 }
 
 impl Staff {
     /// The user of a link that no account has asked for.
     pub(crate) fn operator() -> Staff {
-        Staff { name: "operator".to_owned(), role: Role::Operator, account: None }
+        Staff { name: "operator".to_owned(), role: Role::Operator, account: None, is_authenticated: false }
     }
 }
 
 impl From<Account> for Staff {
     fn from(account: Account) -> Staff {
-        Staff { name: account.name.clone(), role: account.role, account: Some(account) }
+        Staff { name: account.name.clone(), role: account.role, account: Some(account), is_authenticated: true }
     }
 }
 

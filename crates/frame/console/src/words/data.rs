@@ -16,23 +16,30 @@ super::words! {
     unknown_list(protocol, name): "{protocol} has no list \"{name}\".", "{protocol} 没有列表“{name}”。";
     log_in_to(protocol): "Log in to {protocol}", "登录 {protocol}";
 
-    // Sizes, and the restore of a folder.
+    // Sizes, and the undo of a deletion.
     SIZES: "Sizes", "占用空间";
     ITEMS: "Items", "条目数";
     FOLDER_SIZE: "Size of all items", "条目总大小";
     OWN_ITEMS: "Items directly in this folder", "直接位于此目录的条目";
     SIZES_ARE_CUT: "This is only a part of the sizes. The command conclave data du shows all.",
         "这里只显示部分结果。命令 conclave data du 可显示全部。";
-    RESTORE_FOLDER: "Restore folder", "恢复目录";
-    MOMENT: "Moment before the deletion", "删除之前的时刻";
-    MOMENT_HINT: "Enter a span before now such as 10m, a time such as 2026-03-01T12:30:00Z, or a revision.",
-        "请输入距现在的时长（如 10m）、时间（如 2026-03-01T12:30:00Z）或修订号。";
-    RESTORE_FOLDER_EFFECT: "Items that exist stay as they are. Missing items come back as they were at:",
-        "现有条目保持不变。缺失的条目将恢复为以下时刻的状态：";
+    UNDO: "Undo", "撤销";
+    UNDO_DELETE: "Undo a delete", "撤销删除";
+    DELETED_ITEM: "One of the items", "其中一个条目";
+    ITEMS_MISSING: "Missing items", "缺失的条目";
+    NO_DELETIONS: "The history has no deleted item that can come back.", "历史记录中没有可恢复的已删除条目。";
+    ROLL_BACK: "To go back to a moment, or to use a backup, run this command:", "如需回滚到某个时刻或使用备份，请运行以下命令：";
+    UNDO_EFFECT: "Each missing item comes back with the value that it had when it was deleted.", "每个缺失的条目都将恢复为删除时的值。";
     ITEMS_RESTORED: "Items that come back", "恢复的条目";
-    ITEMS_KEPT: "Items that keep a newer value", "保留较新值的条目";
+    ITEMS_KEPT: "Items that exist again, and stay as they are", "已重新存在且保持不变的条目";
     ITEMS_LEASED: "Items of leases or sessions, which are left out", "属于租约或会话而被跳过的条目";
-    FOLDER_RESTORED: "The folder is restored.", "目录已恢复。";
+    UNDO_TOO_LARGE: "This deletion is too large for the console. Run this command soon, while the history still has the items:",
+        "此次删除对控制台而言过大。请趁历史记录仍保留这些条目，尽快运行以下命令：";
+    UNDO_INCOMPLETE: "The history may have lost a part of this deletion. This command tells whether a continuous backup has more:",
+        "历史记录可能已丢失此次删除的一部分。以下命令可查看持续备份中是否还有更多条目：";
+    undo_stopped(restored, total, reason): "The undo has stopped after {restored} of {total} items: {reason}. This command finishes it:",
+        "撤销在恢复 {total} 个条目中的 {restored} 个后中止：{reason}。以下命令可完成剩余部分：";
+    UNDONE: "The deletion is undone.", "已撤销删除。";
 
     // Lists.
     NAME: "Name", "名称";

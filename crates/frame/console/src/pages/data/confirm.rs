@@ -11,6 +11,7 @@ use super::history::{self, version_link};
 use super::item::action_link;
 use super::place::{Done, Place};
 use super::syntax::{self, ANYWAY_FIELD};
+use super::undo::Deletion;
 use super::{rows, value};
 use crate::html;
 use crate::query::Link;
@@ -137,8 +138,10 @@ pub(super) async fn delete(context: Context) -> Answer {
     let caller = place.changing_caller()?;
     let expected = String::from_utf8_lossy(place.context().query.required("expected")?).into_owned();
     let change = Change::Delete { name: name.to_vec(), expected };
+    let deletion = Deletion::begin(&place).await;
     place.change(caller, "delete", name, change).await.map_err(|error| place.refusal(&error))?;
-    Ok(Done::Deleted.redirect(place.folder_link("data", place.parent(name))))
+    let next = place.folder_link("data", place.parent(name));
+    Ok(Done::Deleted.redirect(deletion.offer(&place, next, place.item_link("item", name), 1)))
 }
 
 /// The folder that the query names. The top is never deleted.
@@ -205,8 +208,9 @@ pub(super) async fn delete_folder(context: Context) -> Answer {
         return Err(refusal(BrowseError::new(BrowseErrorKind::Conflict, "the item has changed since it was read")));
     }
 
-    let count = count.saturating_sub(version.is_some().into());
-    let change = Change::DeleteFolder { folder: folder.to_vec(), count };
+    let change =
+        Change::DeleteFolder { folder: folder.to_vec(), count: count.saturating_sub(version.is_some().into()) };
+    let deletion = Deletion::begin(&place).await;
     place.change(caller.clone(), "delete folder", folder, change).await.map_err(refusal)?;
 
     if let Some(version) = version {
@@ -217,7 +221,8 @@ pub(super) async fn delete_folder(context: Context) -> Answer {
             Refusal::new(StatusCode::CONFLICT, words::parent_left(place.language(), html::visible(name), error))
         })?;
     }
-    Ok(Done::Deleted.redirect(place.folder_link("data", place.parent(folder))))
+    let next = place.folder_link("data", place.parent(folder));
+    Ok(Done::Deleted.redirect(deletion.offer(&place, next, place.folder_link("data", folder), count)))
 }
 
 /// The action that the query names, if the item offers it now, and the row of a table that it belongs to.

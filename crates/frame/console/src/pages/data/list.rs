@@ -205,7 +205,7 @@ impl<'a> List<'a> {
             @for task in choices::tasks(place, offers, false) { (task::button(place, task, place.folder_link("task", self.folder))) }
             @if sizes::has_page(place) { (place.button("folder-sizes", &place.folder_link("sizes", self.folder), words::SIZES)) }
             @if may_change && collection.can_restore {
-                (place.button("restore-folder", &place.folder_link("restore-folder", self.folder), words::RESTORE_FOLDER))
+                (place.button("restore-folder", &place.folder_link("restore-folder", self.folder), words::UNDO_DELETE))
             }
             @if may_change && collection.can_delete_folders && !self.folder.is_empty() {
                 (place.button("delete-folder", &place.folder_link("delete-folder", self.folder), words::DELETE_FOLDER))

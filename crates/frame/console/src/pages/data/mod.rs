@@ -7,7 +7,8 @@
 //! | `item`, `history`, `explain` | one item, its versions, and the causes of its state |
 //! | `clients`, `grid` | the clients of one item on all members; its nodes and replicas |
 //! | `edit`, `confirm` | the editor; restores, deletions and actions |
-//! | `sizes`, `restore` | the sizes of folders; the restore of a folder from the history |
+//! | `sizes` | the sizes of folders |
+//! | `undo`, `restore` | the undo of a deletion; the calls that it shares with `commands` |
 //! | `commands` | the same reads and changes as JSON, for `conclave data` |
 //! | `task` | the tasks of a protocol, with inputs and a preview |
 //! | `editor`, `syntax` | colours and drafts in the browser; the checks of YAML, JSON, XML, TOML and properties |
@@ -39,6 +40,7 @@ mod syntax;
 mod task;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod value;
 
 pub(crate) use self::clients::ItemAnswers;
@@ -73,8 +75,8 @@ pub(crate) fn routes(routes: &mut Routes) {
     routes.change("delete-confirmed", Need::Data, confirm::delete);
     routes.page("delete-folder", Need::Data, confirm::ask_delete_folder);
     routes.change("delete-folder-confirmed", Need::Data, confirm::delete_folder);
-    routes.page("restore-folder", Need::Data, restore::ask);
-    routes.change("restore-folder-confirmed", Need::Data, restore::confirmed);
+    routes.page("restore-folder", Need::Data, undo::ask);
+    routes.change("restore-folder-confirmed", Need::Data, undo::confirmed);
     routes.page("action", Need::Data, confirm::ask_action);
     routes.change("action-confirmed", Need::Data, confirm::action);
 

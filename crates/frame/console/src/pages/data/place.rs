@@ -13,6 +13,7 @@ use maud::{Markup, html};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::protocol::Protocol;
+use super::undo;
 use crate::html::{self, Page, Tone};
 use crate::query::Link;
 use crate::words::{Language, Text, data as words};
@@ -207,7 +208,7 @@ impl Place {
         let done = Done::ALL.map(Done::texts).into_iter().find(|(name, _)| Some(*name) == done);
         let body = html! {
             @if let Some((_, sentence)) = done {
-                (html::notice(Tone::Well, html! { p id="done" role="status" { (self.say(sentence)) } }))
+                (html::notice(Tone::Well, html! { div.row { span id="done" role="status" { (self.say(sentence)) } (undo::button(self)) } }))
             }
             @if !name.is_empty() { (self.path(self.parent(name))) }
             (body)
@@ -298,6 +299,19 @@ impl Place {
                 Err(BrowseError::new(BrowseErrorKind::Unavailable, sentence))
             }
         }
+    }
+
+    /// Calls the browser when it is the turn of a scan.
+    pub(super) async fn scan<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&dyn Browser) -> BrowseResult<T> + Send + 'static,
+    ) -> BrowseResult<T> {
+        let turn = self.turn().await?;
+        let scanned = self.call(move |browser, _| {
+            let _turn = turn;
+            call(browser)
+        });
+        scanned.await
     }
 
     /// Runs a change on the runtime of the protocol.

@@ -84,6 +84,11 @@ impl Clicker {
         jobs.open(&format!("delete-folder?{KEYS}&folder=/app/"));
         jobs.set("#count", "1");
         self.confirm("#confirm button", "delete folder");
+
+        jobs.follow("#undo");
+        self.confirm("#confirm button", "restore folder");
+        let keys = jobs.etcdctl(&["get", "--prefix", "/app/"]);
+        assert_eq!(keys, "/app/other\n1\n", "the key that was deleted before stays deleted");
     }
 
     fn run_tasks_and_actions(&self) {

@@ -1,5 +1,6 @@
 //! The pages offer what works: searches by a path, trees of nodes, rollbacks, previews, and the small ways between pages.
 
+use conclave_e2e::admin;
 use conclave_e2e::browser::pages::KEYS;
 use test_kit::free_address;
 
@@ -40,6 +41,11 @@ fn grow_and_delete_a_tree(jobs: &Jobs) {
     jobs.set("#count", "3");
     jobs.confirm();
     assert!(!jobs.text("#rows").contains("shop"), "{}", jobs.text("main"));
+
+    jobs.follow("#undo");
+    jobs.confirm();
+    jobs.open(&format!("item?{NODES}&name=/shop/db/url"));
+    assert_eq!(jobs.text("#value pre"), "value");
 }
 
 fn roll_back_a_type(jobs: &Jobs) {
@@ -58,6 +64,23 @@ fn roll_back_a_type(jobs: &Jobs) {
     jobs.set("#editor", "");
     jobs.follow("#preview");
     assert!(jobs.text("#error").contains("content") && !jobs.has("#save"));
+}
+
+fn undo_the_deletion_of_a_configuration(jobs: &Jobs) {
+    let undo = || {
+        jobs.confirm();
+        assert_eq!(jobs.try_nacos("GET", "/v1/cs/configs?dataId=app&group=G").0, 404);
+        jobs.follow("#undo");
+        jobs.confirm();
+        assert_eq!(jobs.nacos("GET", "/v1/cs/configs?dataId=app&group=G"), "a: [1");
+    };
+    jobs.open(&format!("delete?{CONFIGURATION}"));
+    undo();
+
+    jobs.open("data?protocol=nacos&collection=configurations&folder=public/");
+    jobs.pick(&["public/G/app"]);
+    jobs.follow("[data-task=delete_selection]");
+    undo();
 }
 
 fn compare_json_and_follow_a_conflict(jobs: &Jobs) {
@@ -103,6 +126,7 @@ fn pages_offer_and_preview_only_what_works() {
     jobs.add_login("nacos", "nacos", PASSWORD);
     grow_and_delete_a_tree(&jobs);
     roll_back_a_type(&jobs);
+    undo_the_deletion_of_a_configuration(&jobs);
     compare_json_and_follow_a_conflict(&jobs);
     split_sizes_at_colons(&jobs);
     fit_the_menus_on_a_phone(&jobs);
@@ -119,4 +143,35 @@ fn pages_offer_and_preview_only_what_works() {
     jobs.open(&format!("create?{KEYS}&folder=/app/"));
     preview(&jobs, "new");
     assert!(jobs.text("#error").contains("Permission denied") && !jobs.has("#save"));
+}
+
+#[test]
+fn only_an_authenticated_operator_undoes_a_delete_without_a_login_to_the_protocol() {
+    let operators = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&operators, format!("ada:{PASSWORD}\n")).unwrap();
+    let file = format!("admin.operators_file={}", operators.path().display());
+    let mut jobs = Jobs::start(&[&file, "admin.anonymous_role=operator"]);
+    jobs.etcdctl(&["put", "/app/key", "value"]);
+    jobs.etcdctl(&["del", "/app/key"]);
+    let deletions = format!("restore-folder?{KEYS}&folder=/app/");
+
+    let (status, link) = admin::post(&jobs.member().admin, "/login-link", r#"{"seconds":3600}"#).unwrap();
+    assert_eq!(status, 200, "{link}");
+    let link: serde_json::Value = serde_json::from_str(&link).unwrap();
+    let link = format!("http://{}/{}", jobs.member().admin, link["path"].as_str().unwrap());
+    jobs.browser.enter(&link).unwrap();
+    jobs.open(&deletions);
+    assert!(jobs.has("#login-link"), "{}", jobs.text("main"));
+
+    jobs.log_in("conclave", "ada");
+    jobs.open(&deletions);
+    jobs.follow("a.undo");
+    jobs.confirm();
+    assert_eq!(jobs.etcdctl(&["get", "/app/key"]), "/app/key\nvalue\n");
+    jobs.audited("restore folder", &["ada", "/app/key"]);
+    assert_eq!(
+        jobs.post(&format!("delete-confirmed?{KEYS}&name=/app/key&expected=1"), &[]),
+        403,
+        "the right covers no other change"
+    );
 }

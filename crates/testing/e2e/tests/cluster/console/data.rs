@@ -60,17 +60,42 @@ fn folders_show_their_sizes_and_come_back_after_a_wrong_delete() {
     assert!(sizes.find("24 B") < sizes.find(">9 B"), "the largest comes first: {sizes}");
     operator.wait_for(&format!("data?{FOLDER}"), "24 B");
 
-    let revision = crate::storage::revision(&ensemble.members()[0]);
+    etcd("put /app/a/1 last");
     etcd("del --prefix /app/");
-    let preview = operator.wait_for(&format!("restore-folder?{FOLDER}&at={revision}"), "/app/b/2");
+    let undo =
+        between(&operator.wait_for(&format!("restore-folder?{FOLDER}"), "/app/a/1"), "class=\"undo\" href=\"", "\"");
+    let preview = operator.wait_for(&undo, "/app/b/2");
     etcd("put /app/b/2 newer");
     let token = between(&preview, "\"token\" value=\"", "\"");
-    let (status, page) =
-        operator.post(&format!("restore-folder-confirmed?{FOLDER}&at={revision}"), &format!("token={token}"));
+    let (status, page) = operator.post(&undo.replacen('?', "-confirmed?", 1), &format!("token={token}"));
     assert_eq!(status, 200, "{page}");
     assert_eq!(
         etcd("get --prefix /app/ --print-value-only").split_whitespace().collect::<Vec<_>>(),
-        ["x", "xxxx", "newer"]
+        ["last", "xxxx", "newer"]
     );
+    ensemble.stop().unwrap();
+}
+
+#[test]
+fn a_deletion_beyond_one_page_of_the_history_gets_the_command_and_no_write() {
+    let ensemble = Ensemble::start(1).unwrap();
+    for number in 0..4 {
+        let key = format!("/large/{number}");
+        conclave_e2e::clients::etcdctl(&ensemble.member("m1").etcd, &["put", &key], &"x".repeat(800 << 10)).unwrap();
+    }
+    super::etcd(&ensemble, "del --prefix /large/");
+    let operator = operator(&ensemble, "m1");
+    let deletions = operator.wait_for("restore-folder?protocol=etcd&collection=keys&folder=/large/", "/large/0");
+    let undo = between(&deletions, "class=\"undo\" href=\"", "\"");
+    let token = between(&deletions, "\"token\" value=\"", "\"");
+    for (_, page) in
+        [operator.get(&undo), operator.post(&undo.replacen('?', "-confirmed?", 1), &format!("token={token}"))]
+    {
+        assert!(
+            page.contains("conclave data undelete etcd//large/ --since 20") && !page.contains("id=\"confirm\""),
+            "{page}"
+        );
+    }
+    assert_eq!(super::etcd(&ensemble, "get --prefix /large/ --keys-only").trim(), "");
     ensemble.stop().unwrap();
 }

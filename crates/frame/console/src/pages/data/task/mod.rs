@@ -24,6 +24,7 @@ pub(super) use self::pages::compare;
 use super::item;
 use super::place::{Done, NAME_BYTES_MAX, Place};
 use super::syntax::ANYWAY_FIELD;
+use super::undo::Deletion;
 use crate::html;
 use crate::login::{give_back_attempt, take_attempt};
 use crate::query::{Link, Query};
@@ -121,6 +122,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     }
     let caller = step.caller.clone();
     let request = TaskRequest { token: preview.token, ..step.request.clone() };
+    let deletion = Deletion::begin(&place).await;
     let result = place.run(|browser, collection| async move { browser.run(&caller, collection, request).await }).await;
     if result.as_ref().err() == Some(&wrong_password()) {
         let audit = place.context().audit(Kind::Refusal).operation(step.task.name);
@@ -132,7 +134,7 @@ async fn run(context: Context, may_change: bool) -> Answer {
     }
     step.log(result.as_ref());
     match result {
-        Ok(result) => step.finish(result).await,
+        Ok(result) => step.finish(result, deletion).await,
         Err(error) => step.failed(&error),
     }
 }
@@ -306,7 +308,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    async fn finish(&self, mut result: TaskResult) -> Answer {
+    async fn finish(&self, mut result: TaskResult, deletion: Deletion) -> Answer {
         let place = self.place;
         if let Some((name, bytes)) = result.file.take().filter(|_| result.failure.is_none()) {
             return Ok(item::attachment(name.as_bytes(), bytes));
@@ -322,6 +324,15 @@ impl<'a> Step<'a> {
             None => self.origin(),
         };
         if result.notices.is_empty() && result.tables.is_empty() && result.failure.is_none() {
+            // A dangerous task for selected rows deletes them.
+            if self.task.kind == TaskKind::Danger && self.task.scope == Scope::Selection {
+                return Ok(Done::Acted.redirect(deletion.offer(
+                    place,
+                    next,
+                    self.origin(),
+                    result.changed.len() as u64,
+                )));
+            }
             return Ok(Done::Acted.redirect(next));
         }
         self.result_page(&result, &next)
