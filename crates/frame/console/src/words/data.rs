@@ -170,7 +170,8 @@ super::words! {
     NOT_DELETABLE: "You cannot delete this item or folder.", "你不能删除此条目或目录。";
     DELETE_FOLDER: "Delete folder", "删除目录";
     DELETE_FOLDER_EFFECT: "This deletes all items below the folder, at any depth. Their number is:", "将删除此目录下所有层级的全部条目，数量为：";
-    DELETE_TREE_EFFECT: "This deletes the item, and all items below it at any depth. Their number is:", "将删除此条目及其下所有层级的全部条目，数量为：";
+    DELETE_TREE_EFFECT: "This deletes the item, and all items below it at any depth. Their number is:",
+        "将删除此条目及其下所有层级的全部条目，数量为：";
     PARENT_STAYS: "The item of the folder itself stays, because you may not delete it.", "你无权删除此目录对应的条目，因此它会保留。";
     parent_left(name, reason): "The items below {name} are deleted, but its own deletion has failed: {reason}",
         "{name} 之下的条目已删除，但删除它本身时失败：{reason}";

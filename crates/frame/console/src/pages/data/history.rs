@@ -128,7 +128,8 @@ pub(super) async fn version(context: Context) -> Answer {
         (rows::facts(&place.protocol, &version.fields))
         (html::section("differences", place.say(words::CHANGES_OF_VERSION), differences))
         @if let Some(value) = &version.value {
-            (html::section("content-of-version", place.say(words::VALUE), value::show(&place, value, version.value_type.as_deref(), &link("version"), &link("download"))))
+            @let shown = value::show(&place, value, version.value_type.as_deref(), &link("version"), &link("download"));
+            (html::section("content-of-version", place.say(words::VALUE), shown))
         }
     };
     place.context().show(place.page(name, &body))
