@@ -1,6 +1,5 @@
 //! The pages offer what works: searches by a path, trees of nodes, rollbacks, previews, and the small ways between pages.
 
-use conclave_e2e::admin;
 use conclave_e2e::browser::pages::KEYS;
 use test_kit::free_address;
 
@@ -150,16 +149,13 @@ fn only_an_authenticated_operator_undoes_a_delete_without_a_login_to_the_protoco
     let operators = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&operators, format!("ada:{PASSWORD}\n")).unwrap();
     let file = format!("admin.operators_file={}", operators.path().display());
-    let mut jobs = Jobs::start(&[&file, "admin.anonymous_role=operator"]);
+    let jobs = Jobs::start(&[&file, "admin.anonymous_role=operator"]);
     jobs.etcdctl(&["put", "/app/key", "value"]);
     jobs.etcdctl(&["del", "/app/key"]);
     let deletions = format!("restore-folder?{KEYS}&folder=/app/");
 
-    let (status, link) = admin::post(&jobs.member().admin, "/login-link", r#"{"seconds":3600}"#).unwrap();
-    assert_eq!(status, 200, "{link}");
-    let link: serde_json::Value = serde_json::from_str(&link).unwrap();
-    let link = format!("http://{}/{}", jobs.member().admin, link["path"].as_str().unwrap());
-    jobs.browser.enter(&link).unwrap();
+    // The link of this session was made for an anonymous client.
+    assert_eq!(jobs.text("#user"), "operator");
     jobs.open(&deletions);
     assert!(jobs.has("#login-link"), "{}", jobs.text("main"));
 
