@@ -5,11 +5,14 @@
 //! | [`Reserved`] | a request or an answer under way | the call waits |
 //! | [`Resident`] | open streams, watches, and bytes that wait for a reservation | the call or watch is refused |
 //!
+//! Reservations are granted in order. So a large one first takes a [`Turn`], and waits there without standing before the smaller ones.
+//!
 //! Invariants, which together rule out a deadlock:
 //! - A call never waits for a reservation while it holds one. Each reservation ends by progress, a deadline or [`crate::Settings::unread_timeout`].
 //! - Resident memory may stay for ever. So it is charged apart from the shares of connections, and leaves room for every reservation.
 
 mod resident;
+mod turns;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -26,6 +29,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 pub use resident::Resident;
+use turns::{LARGE_BYTES, Turn, Turns};
 
 /// A message up to this size needs no reservation. The resident memory of its stream covers it.
 pub const SMALL_BYTES: usize = 2048;
@@ -46,6 +50,8 @@ pub struct Budget {
     resident: Mutex<Option<Charge>>,
     /// One reservation at a time may exceed the protocol's reserve, beside those up to [`DOWNLOAD_BYTES`] that find room at once.
     oversize: Arc<Semaphore>,
+    /// For the part of the memory that all connections share.
+    turns: Turns,
     /// Calls that wait for a reservation.
     waiting: AtomicUsize,
     refusals: AtomicU64,
@@ -56,6 +62,8 @@ pub struct Budget {
 pub struct Account {
     budget: Arc<Budget>,
     share: Share,
+    /// For its share.
+    turns: Turns,
     client: SocketAddr,
     /// It is weak, because the details of a meter may hold this account.
     meter: OnceLock<Weak<Meter>>,
@@ -73,6 +81,8 @@ pub struct Account {
 pub struct Reserved {
     charge: Charge,
     _oversize: Option<OwnedSemaphorePermit>,
+    /// Boxed, because few reservations have any.
+    turns: Option<Box<[Turn; 2]>>,
 }
 
 impl Budget {
@@ -87,6 +97,7 @@ impl Budget {
             exhausted,
             resident: Mutex::default(),
             oversize,
+            turns: Turns::within(limit / 2),
             waiting: AtomicUsize::new(0),
             refusals: AtomicU64::new(0),
             refusal_lines: LogThrottle::default(),
@@ -102,6 +113,7 @@ impl Budget {
     pub fn account(self: &Arc<Self>, share: Share, client: SocketAddr) -> Arc<Account> {
         Arc::new(Account {
             budget: Arc::clone(self),
+            turns: Turns::within(share.limit()),
             share,
             client,
             meter: OnceLock::new(),
@@ -118,7 +130,7 @@ impl Budget {
     /// Whether calls may wait for the memory of other connections, and not only for their own share.
     fn is_tight(&self) -> bool {
         let held: usize = self.memory.uses().values().map(|used| used.bytes).sum();
-        held >= self.limit / 8 * 3 || self.oversize.available_permits() == 0
+        held >= self.limit / 8 * 3 || self.oversize.available_permits() == 0 || self.turns.are_taken()
     }
 
     fn charge(&self, bytes: usize) -> Charge {
@@ -143,30 +155,45 @@ impl Account {
 
     /// Reserves `bytes` if that needs no wait.
     pub fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
+        let turns = match self.turn_bytes(bytes) {
+            Some(bytes) => Some(Box::new([self.turns.try_take(bytes)?, self.budget.turns.try_take(bytes)?])),
+            None => None,
+        };
+
         let most = self.share.reserve_bytes();
         if bytes > most
             && bytes <= DOWNLOAD_BYTES.min(self.share.limit())
             && let Ok(charge) = self.share.try_reserve(bytes)
         {
-            return Some(Reserved::new(charge, bytes, None));
+            return Some(Reserved::new(charge, bytes, None, turns));
         }
         let oversize =
             if bytes > most { Some(Arc::clone(&self.budget.oversize).try_acquire_owned().ok()?) } else { None };
-        Some(Reserved::new(self.share.try_reserve(bytes.min(most)).ok()?, bytes, oversize))
+        Some(Reserved::new(self.share.try_reserve(bytes.min(most)).ok()?, bytes, oversize, turns))
     }
 
     /// Waits until `bytes` may be allocated.
     pub async fn reserve(&self, bytes: usize) -> Reserved {
         let _waiting = Waiting::new(self);
+        let turns = match self.turn_bytes(bytes) {
+            Some(bytes) => Some(Box::new([self.turns.take(bytes).await, self.budget.turns.take(bytes).await])),
+            None => None,
+        };
+
         let most = self.share.reserve_bytes();
         // The semaphore is never closed.
         let oversize = if bytes > most { Arc::clone(&self.budget.oversize).acquire_owned().await.ok() } else { None };
-        Reserved::new(self.share.reserve(bytes.min(most)).await, bytes, oversize)
+        Reserved::new(self.share.reserve(bytes.min(most)).await, bytes, oversize, turns)
+    }
+
+    /// The size of the turns of a reservation, if it needs any. An oversize message does not wait for all downloads to end.
+    fn turn_bytes(&self, bytes: usize) -> Option<usize> {
+        (bytes > LARGE_BYTES).then(|| bytes.min(self.share.reserve_bytes().max(DOWNLOAD_BYTES)))
     }
 
     /// Charges bytes that are allocated already.
     pub fn charge(&self, bytes: usize) -> Reserved {
-        Reserved { charge: self.share.charge(bytes), _oversize: None }
+        Reserved { charge: self.share.charge(bytes), _oversize: None, turns: None }
     }
 
     /// Whether calls of other connections wait for memory that this one could release.
@@ -265,11 +292,16 @@ impl Drop for Waiting<'_> {
 }
 
 impl Reserved {
-    fn new(mut charge: Charge, bytes: usize, oversize: Option<OwnedSemaphorePermit>) -> Reserved {
+    fn new(
+        mut charge: Charge,
+        bytes: usize,
+        oversize: Option<OwnedSemaphorePermit>,
+        turns: Option<Box<[Turn; 2]>>,
+    ) -> Reserved {
         if bytes != charge.bytes() {
             charge.resize(bytes);
         }
-        Reserved { charge, _oversize: oversize }
+        Reserved { charge, _oversize: oversize, turns }
     }
 
     /// The bytes that it holds.
@@ -280,6 +312,9 @@ impl Reserved {
     /// Holds `bytes` from now on, without waiting.
     pub fn resize(&mut self, bytes: usize) {
         self.charge.resize(bytes);
+        if bytes <= LARGE_BYTES {
+            self.turns = None;
+        }
     }
 }
 
@@ -335,6 +370,28 @@ mod tests {
         let reserve = |bytes| budget.account(memory.share(PROTOCOL), CLIENT).try_reserve(bytes);
         let held = [DOWNLOAD_BYTES, 3 << 20, 3 << 20].map(reserve);
         assert_eq!(held.each_ref().map(Option::is_some), [true, true, false]);
+    }
+
+    #[test]
+    fn a_small_response_passes_the_downloads_that_wait() {
+        const LIMIT: usize = 96 << 20;
+        for connections in [1, 60] {
+            let memory = Memory::new(LIMIT);
+            let budget = budget(&memory, LIMIT);
+            let accounts: Vec<_> = (0..connections).map(|_| budget.account(memory.share(PROTOCOL), CLIENT)).collect();
+            let mut context = Context::from_waker(Waker::noop());
+            let start = |account| Box::pin(Account::reserve(account, DOWNLOAD_BYTES));
+            let mut downloads: Vec<_> = accounts.iter().map(Arc::as_ref).cycle().take(60).map(start).collect();
+            let mut polled: Vec<_> =
+                downloads.iter_mut().map(|download| download.as_mut().poll(&mut context)).collect();
+            let running = polled.iter().filter(|download| download.is_ready()).count();
+
+            assert!((4..60).contains(&running), "{running}");
+            assert!(accounts[0].try_reserve(30_000).is_some(), "{connections} connections");
+            assert_eq!(accounts[0].is_contended(), connections > 1);
+            drop(polled.remove(0));
+            assert!(downloads[running].as_mut().poll(&mut context).is_ready(), "downloads start in order");
+        }
     }
 
     #[test]

@@ -6,10 +6,11 @@ use std::time::Instant;
 use node::{Unconfirmed, View};
 use prost::Message as _;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::{Code, Request, Response, Status};
 
 use super::audit;
-use super::chunks::ChunkSender;
+use super::chunks::{ChunkReceiver, ChunkSender};
 use super::{Credentials, Shared, large};
 use crate::auth::Caller;
 use crate::auth::authorize;
@@ -34,8 +35,12 @@ const PIECES_AHEAD: usize = 2;
 /// Memory of such a piece, beyond which it takes no further key.
 const PIECE_BYTES: usize = 1024 * 1024;
 
-/// Keys in the first piece of a streamed range; later ones grow with what the keys turn out to weigh.
-const FIRST_PIECE_KEYS: i64 = 10;
+/// The response to a `RangeStream`.
+pub(super) enum Streamed {
+    /// A small result is one piece. It needs no thread, and only its own memory.
+    Whole(RangeStreamResponse),
+    Pieces(ChunkReceiver<RangeStreamResponse>),
+}
 
 /// How far a read came at once.
 enum Read<T> {
@@ -46,25 +51,17 @@ enum Read<T> {
 
 #[tonic::async_trait]
 impl Kv for Shared {
-    type RangeStreamStream = ReceiverStream<Result<RangeStreamResponse, Status>>;
+    type RangeStreamStream = BoxStream<RangeStreamResponse>;
 
     async fn range(&self, request: Request<RangeRequest>) -> Result<Response<RangeResponse>, Status> {
         self.range_for(&Credentials::of(&request), request.into_inner()).await
     }
 
     async fn range_stream(&self, request: Request<RangeRequest>) -> Result<Response<Self::RangeStreamStream>, Status> {
-        Metrics::add(&self.metrics.ranges);
-        validation::range(request.get_ref())?;
-        streamable(request.get_ref())?;
-        let caller = self.caller(&request)?;
-        let request = request.into_inner();
-        call::reserve_answer((PIECES_AHEAD + 2) * PIECE_BYTES).await?;
-        let view = self.view_of_keys(request.serializable, request.revision).await?;
-        audit::read(&caller, "Range", &request.key, authorize::range(&view, &caller, &request))?;
-        let (pieces, taken) = self.pieces(PIECES_AHEAD, self.handle.slow_reader());
-        let shared = self.clone();
-        self.spawn_background(move || shared.send_pieces(&view, request, pieces)).await?;
-        Ok(Response::new(ReceiverStream::new(taken)))
+        Ok(Response::new(match self.range_stream_for(&Credentials::of(&request), request.into_inner()).await? {
+            Streamed::Whole(piece) => Box::pin(tokio_stream::once(Ok(piece))),
+            Streamed::Pieces(pieces) => Box::pin(ReceiverStream::new(pieces)),
+        }))
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
@@ -121,6 +118,31 @@ impl Shared {
         self.metrics.range_read(began, answer.is_ok());
         call::note_read(asked, began, "Range", &key);
         answer
+    }
+
+    /// Answers a `RangeStream` for such a client.
+    pub(super) async fn range_stream_for(
+        &self,
+        credentials: &Credentials,
+        request: RangeRequest,
+    ) -> Result<Streamed, Status> {
+        Metrics::add(&self.metrics.ranges);
+        validation::range(&request)?;
+        streamable(&request)?;
+        let caller = self.identify(credentials)?;
+        let view = self.view_of_keys(request.serializable, request.revision).await?;
+
+        let read = |view: &Arc<View>| self.read_if_small(view, &caller, &request, |_| (PIECES_AHEAD + 2) * PIECE_BYTES);
+        let view = match self.within_budget(view, read).await? {
+            Read::Done(response) => return Ok(Streamed::Whole(RangeStreamResponse { range_response: Some(response) })),
+            Read::Large(view) => view,
+        };
+
+        let (pieces, taken) = self.pieces(PIECES_AHEAD, self.handle.slow_reader());
+        let shared = self.clone();
+        // Boxed, so that the future of a small result stays small.
+        Box::pin(self.spawn_background(move || shared.send_pieces(&view, request, pieces))).await?;
+        Ok(Streamed::Pieces(taken))
     }
 
     /// Carries out a put for such a client.
@@ -186,24 +208,34 @@ impl Shared {
         caller: &Caller,
         request: RangeRequest,
     ) -> Result<Response<RangeResponse>, Status> {
-        let read = |view: &Arc<View>| {
-            audit::read(caller, "Range", &request.key, authorize::range(view, caller, &request))?;
-            let cost = range::cost(view, &request);
-            if cost <= self.options.range_inline_keys {
-                let (mut response, is_cut) = range::answer_up_to(view, &request, large::WHOLE_BYTES)?;
-                let bytes = response.encoded_len();
-                if !is_cut && bytes <= large::WHOLE_BYTES {
-                    self.complete(&mut response, view.term);
-                    return Ok((Read::Done(response), bytes));
-                }
-            }
-            Ok((Read::Large(Arc::clone(view)), large::reservation(range::sorting_bytes(&request, cost))))
-        };
+        let reservation = |cost| large::reservation(range::sorting_bytes(&request, cost));
+        let read = |view: &Arc<View>| self.read_if_small(view, caller, &request, reservation);
         match self.within_budget(view, read).await? {
             Read::Done(response) => Ok(Response::new(response)),
             // Boxed, so that the future of every other range stays small.
             Read::Large(view) => Box::pin(large::range(self, view, request)).await,
         }
+    }
+
+    /// Answers a range if it is small. Also returns the memory to reserve: for a large one, `reservation` of its cost.
+    fn read_if_small(
+        &self,
+        view: &Arc<View>,
+        caller: &Caller,
+        request: &RangeRequest,
+        reservation: impl FnOnce(usize) -> usize,
+    ) -> Result<(Read<RangeResponse>, usize), Status> {
+        audit::read(caller, "Range", &request.key, authorize::range(view, caller, request))?;
+        let cost = range::cost(view, request);
+        if cost <= self.options.range_inline_keys {
+            let (mut response, is_cut) = range::answer_up_to(view, request, large::WHOLE_BYTES)?;
+            let bytes = response.encoded_len();
+            if !is_cut && bytes <= large::WHOLE_BYTES {
+                self.complete(&mut response, view.term);
+                return Ok((Read::Done(response), bytes));
+            }
+        }
+        Ok((Read::Large(Arc::clone(view)), reservation(cost)))
     }
 
     /// Evaluates a transaction that only reads: here if it is small, and piece by piece otherwise.
@@ -245,22 +277,21 @@ impl Shared {
 
     /// Sends a range piece by piece, all of one view, so that it never lies in memory whole.
     fn send_pieces(&self, view: &View, mut request: RangeRequest, mut pieces: ChunkSender<RangeStreamResponse>) {
-        let limit = if request.limit > 0 && !request.count_only { request.limit } else { i64::MAX };
+        let limit = (request.limit > 0).then_some(request.limit);
         let mut total = None;
         let mut sent = 0;
-        let mut piece_keys = FIRST_PIECE_KEYS;
         loop {
-            request.limit = piece_keys.min(limit - sent);
+            request.limit = limit.map_or(0, |limit| limit - sent);
             let mut piece = match range::answer_up_to(view, &request, PIECE_BYTES) {
                 Ok((piece, _)) => piece,
                 Err(refusal) => return pieces.end(refusal.into()),
             };
             let total = *total.get_or_insert(piece.count);
             sent += crate::tables::signed_count(piece.kvs.len());
-            let next =
-                piece.kvs.last().filter(|_| piece.more && sent < limit).map(|last| [&last.key, &b"\0"[..]].concat());
-            piece_keys =
-                next_piece_keys(crate::tables::signed_count(piece.kvs.len()).max(1), piece.encoded_len(), PIECE_BYTES);
+            let next = match piece.kvs.last() {
+                Some(last) if piece.more && limit != Some(sent) => Some([&last.key, &b"\0"[..]].concat()),
+                _ => None,
+            };
             if next.is_none() {
                 piece.count = total;
                 self.complete(&mut piece, view.term);
@@ -273,17 +304,6 @@ impl Shared {
                 _ => return,
             }
         }
-    }
-}
-
-/// Aims at pieces of about `aim_bytes`.
-fn next_piece_keys(keys: i64, bytes: usize, aim_bytes: usize) -> i64 {
-    if bytes < aim_bytes / 2 {
-        keys.saturating_mul(2)
-    } else if bytes > aim_bytes.saturating_mul(2) {
-        (keys / 2).max(1)
-    } else {
-        keys
     }
 }
 

@@ -1,9 +1,10 @@
-//! The fast path for Range, Put and Txn, which make up nearly all traffic. They are decoded and encoded here, without `tonic`. An unusual
-//! call goes to the services instead.
+//! The fast path for Range, RangeStream, Put and Txn, which make up nearly all traffic. They are decoded and encoded here, without `tonic`.
+//! An unusual call goes to the services instead.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::http::{self, HeaderValue, header};
 use bytes::Bytes;
 use grpc::RequestHead;
@@ -11,9 +12,13 @@ use grpc::budget::with_guard;
 use grpc::unary::{CONTENT_TYPE, Response, Route, UnaryCall, decode};
 use prost::Message;
 use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
+use tonic::codec::{BufferSettings, EncodeBody, SingleMessageCompressionOverride};
+use tonic_prost::ProstEncoder;
 
 use super::call::{self, Barrier, Client, CommonName};
+use super::kv::Streamed;
 use super::{Credentials, Shared, large, leader, metering};
 use crate::metrics::calls::{Call, Counters, deadline_exceeded};
 use crate::wire::codec::{ELEMENT_BYTES, elements};
@@ -22,6 +27,7 @@ use crate::wire::etcdserverpb::{RangeRequest, TxnRequest};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Method {
     Range,
+    RangeStream,
     Put,
     Transaction,
 }
@@ -40,6 +46,7 @@ impl ParsedHead {
         let path = std::str::from_utf8(&head.path).ok()?;
         let method = match path {
             "/etcdserverpb.KV/Range" => Method::Range,
+            "/etcdserverpb.KV/RangeStream" => Method::RangeStream,
             "/etcdserverpb.KV/Put" => Method::Put,
             "/etcdserverpb.KV/Txn" => Method::Transaction,
             _ => return None,
@@ -74,11 +81,20 @@ pub(super) fn begin(
     let counted = route.value.counters.begin();
     match route.value.method {
         Method::Range => {
-            let request = decode::<RangeRequest>(message);
-            let is_immediate = request.as_ref().is_ok_and(|request| request.serializable);
-            let barrier = (!is_immediate).then(|| Arc::clone(barrier.get_or_insert_default()));
+            let (request, barrier) = decode_range(message, barrier);
+            let is_immediate = barrier.is_none();
             let work = async move {
                 let work = pin!(async { encode(shared.range_for(&route.value.credentials, request?).await?) });
+                answer(counted, work).await
+            };
+            UnaryCall { future: Box::pin(call::scope_sharing(client, barrier, work)), is_immediate }
+        }
+        Method::RangeStream => {
+            let (request, barrier) = decode_range(message, barrier);
+            let is_immediate = barrier.is_none();
+            let work = async move {
+                let credentials = &route.value.credentials;
+                let work = pin!(async { encode_stream(shared.range_stream_for(credentials, request?).await?) });
                 answer(counted, work).await
             };
             UnaryCall { future: Box::pin(call::scope_sharing(client, barrier, work)), is_immediate }
@@ -101,6 +117,14 @@ pub(super) fn begin(
     }
 }
 
+/// A range, and the barrier of its batch if it needs one.
+#[inline]
+fn decode_range(message: Bytes, barrier: &mut Option<Barrier>) -> (Result<RangeRequest, Status>, Option<Barrier>) {
+    let request = decode::<RangeRequest>(message);
+    let is_serializable = request.as_ref().is_ok_and(|request| request.serializable);
+    (request, (!is_serializable).then(|| Arc::clone(barrier.get_or_insert_default())))
+}
+
 /// Answers a call within the time that its client allows. `work` is borrowed, or this future would hold it twice.
 async fn answer(call: Call, work: Pin<&mut impl Future<Output = Result<Response, Status>>>) -> Response {
     call.note_received();
@@ -120,13 +144,30 @@ async fn answer(call: Call, work: Pin<&mut impl Future<Output = Result<Response,
 
 fn encode<M: Message>(mut response: tonic::Response<M>) -> Result<Response, Status> {
     if let Some(pieces) = large::held(response.extensions_mut()) {
-        let mut response = http::Response::new(pieces);
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-        return Ok(Response::Http(metering::charged(response, Arc::clone(&call::client()?.account))));
+        return in_pieces(pieces);
     }
     let bytes = grpc::unary::encode(response.get_ref())?;
     Ok(Response::Message(match call::take_answer() {
         Some(reserved) => with_guard(bytes, reserved),
         None => bytes,
     }))
+}
+
+/// On the wire, a stream of one message is the same as a unary response.
+fn encode_stream(streamed: Streamed) -> Result<Response, Status> {
+    match streamed {
+        Streamed::Whole(piece) => encode(tonic::Response::new(piece)),
+        Streamed::Pieces(pieces) => {
+            let encoder = ProstEncoder::new(BufferSettings::default());
+            let pieces = ReceiverStream::new(pieces);
+            let compression = SingleMessageCompressionOverride::default();
+            in_pieces(Body::new(EncodeBody::new_server(encoder, pieces, None, compression, None)))
+        }
+    }
+}
+
+fn in_pieces(body: Body) -> Result<Response, Status> {
+    let mut response = http::Response::new(body);
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
+    Ok(Response::Http(metering::charged(response, Arc::clone(&call::client()?.account))))
 }

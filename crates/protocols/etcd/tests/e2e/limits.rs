@@ -41,6 +41,13 @@ async fn a_range_larger_than_memory_should_hold_comes_whole() {
     let few = RangeRequest { limit: 900, ..all() };
     let few = within(client.range(few)).await.unwrap().into_inner();
     assert_eq!((few.kvs.len(), few.count, few.more), (900, 3000, true));
+    let mut pieces = within(client.range_stream(RangeRequest { limit: 900, ..all() })).await.unwrap().into_inner();
+    let mut merged = RangeResponse::default();
+    while let Some(piece) = within(pieces.message()).await.unwrap() {
+        let piece = piece.range_response.unwrap();
+        merged = RangeResponse { kvs: [merged.kvs, piece.kvs].concat(), ..piece };
+    }
+    assert_eq!(merged, few);
     // Nobody reads this one. It stands in nobody's way.
     let unread = within(client.range_stream(all())).await.unwrap();
     assert_eq!(live.get("k000007").await.map(|value| value.len()), Some(2000));
@@ -116,6 +123,38 @@ async fn ranges_that_nobody_reads_hold_no_more_than_their_places() {
     // The place is free as soon as the member notices that its client left.
     unread.pop();
     within(snapshot).await.unwrap().unwrap();
+    live.stop().await;
+}
+
+/// More large responses than the connection has memory for wait unread. Small ones pass them, as a stream or as a range.
+#[tokio::test]
+async fn small_lists_pass_the_large_ones_of_their_connection() {
+    let unread_timeout = Duration::from_secs(3600);
+    let live = TestServer::start_with(EtcdOptions { unread_timeout, ..patient_options() }, patient_limits()).await;
+    fill(&live, 4000, 3000).await;
+
+    // The window of the connection exceeds those of all its streams, so only the member can hold a response back.
+    let endpoint = Channel::from_shared(live.url.clone()).unwrap();
+    let endpoint = endpoint.initial_stream_window_size(1 << 16).initial_connection_window_size(1 << 30);
+    let mut client = KvClient::new(endpoint.connect().await.unwrap());
+    let start = |_| {
+        let mut client = client.clone();
+        tokio::spawn(async move { client.range_stream(all()).await })
+    };
+    let unread: Vec<_> = (0..20).map(start).collect();
+    let held = || live.member.handle().memory().uses().values().map(|used| used.bytes).sum::<usize>();
+    eventually("the large lists fill the connection's memory", async || held() >= 20 << 20).await;
+
+    for limit in [1, 10, 300] {
+        let few = RangeRequest { limit, ..all() };
+        let whole = within(client.range(few.clone())).await.unwrap().into_inner();
+        let mut pieces = within(client.range_stream(few)).await.unwrap().into_inner();
+        assert_eq!((whole.kvs.len(), whole.count, whole.more), (usize::try_from(limit).unwrap(), 4000, true));
+        assert_eq!(within(pieces.message()).await.unwrap().unwrap().range_response, Some(whole));
+        assert_eq!(within(pieces.message()).await.unwrap(), None);
+    }
+    unread.iter().for_each(tokio::task::JoinHandle::abort);
+    drop((unread, client));
     live.stop().await;
 }
 
