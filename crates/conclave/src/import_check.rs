@@ -12,7 +12,7 @@ use frontend::command::SurveyServers;
 use frontend::survey::{Need, Survey, fewer_members};
 use settings::MIB;
 use settings::kind::read_bytes;
-use settings::translation::request_limits::{REQUEST_BYTES_MAX, REQUEST_FRAME_BYTES};
+use settings::translation::request_limits::{CHANGE_ROOM_BYTES, REQUEST_BYTES_MAX, REQUEST_FRAME_BYTES};
 use toml::{Table, Value};
 
 use crate::config::{self, Configuration, Keyed as _};
@@ -119,8 +119,7 @@ fn add_request_limits(configuration: &Configuration, survey: &mut Survey, lines:
     }
     survey.problems.push(format!("limits.request_bytes is {}, but {reason}", limits.request_bytes));
     let request = read_bytes(value).unwrap_or(*least).min(REQUEST_BYTES_MAX) + REQUEST_FRAME_BYTES;
-    let usual = node::Limits::default();
-    let change = (request + (usual.change_bytes - usual.request_bytes) as u64).max(limits.change_bytes as u64);
+    let change = (request + CHANGE_ROOM_BYTES).max(limits.change_bytes as u64);
     let entry = change + limits.entry_bytes as u64;
     for (key, bytes) in [
         ("limits.request_bytes", request),

@@ -35,6 +35,9 @@ const YOUNG_HISTORY: Duration = Duration::from_secs(300);
 /// The shortest `timing.election_min` that follows from `timing.election_max`.
 const DERIVED_ELECTION_MIN: Duration = Duration::from_millis(300);
 
+/// Small queues lower the default of `limits.request_bytes` to this size. It holds the usual requests of all protocols.
+const LEAST_REQUEST_BYTES: u64 = 2 * MIB;
+
 /// The largest log entry that a member with the default size of log files can store, with room to spare.
 const DERIVED_ENTRY_BYTES_MAX: u64 = 56 * MIB;
 
@@ -137,16 +140,19 @@ impl Configuration {
     ///
     /// No limit of memory grows, so the quota stays. A member with an older file or program can still store and send each entry.
     fn derive_from_requests(&mut self) {
-        let Some(largest) = self.raised_request_bytes().filter(|_| !self.states(REQUEST_BYTES)) else { return };
+        if self.states(REQUEST_BYTES) {
+            return;
+        }
         let change_max = self.change_bytes_max();
-        let room = (self.limits.client_memory_bytes / 4).min(self.limits.queue_bytes / 2) as u64;
-        let request = (largest + REQUEST_FRAME_BYTES).min(room).min(change_max);
-        if request <= self.limits.request_bytes as u64 {
+        let room = ((self.limits.client_memory_bytes / 4).min(self.limits.queue_bytes / 2) as u64).min(change_max);
+        let request = self.raised_request_bytes().map_or(0, |largest| largest + REQUEST_FRAME_BYTES).min(room);
+        let usual = room.clamp(LEAST_REQUEST_BYTES, self.limits.request_bytes as u64);
+        self.derive(REQUEST_BYTES, request.max(usual));
+        if request <= LEAST_REQUEST_BYTES {
             return;
         }
         // A change can hold the new value, and the old one as an earlier version.
         let change = (2 * request).min(change_max).max(self.limits.change_bytes as u64);
-        self.derive(REQUEST_BYTES, request);
         self.derive(CHANGE_BYTES, change);
         self.derive(
             SEGMENT_BYTES,

@@ -244,7 +244,7 @@ impl Default for Limits {
             is_memory_found: false,
             memory_quota_bytes: None,
             two_copies_quota_bytes: None,
-            request_bytes: 2 * 1024 * 1024,
+            request_bytes: (4096 + 64) * 1024,
             request_timeout: Duration::from_secs(7),
             slow_request: Duration::from_millis(100),
             queue_items: 64 * 1024,

@@ -34,6 +34,15 @@ def quiet(clickhouse):
     assert ask("select * from kept where k in (1, 2, 3) order by k") == [("1", "x1"), ("3", "x3")]
     assert [ask("select generateSerialID('counter')") for _ in range(3)] == [[("0",)], [("1",)], [("2",)]]
 
+    # One insert is one request. This one exceeds ZooKeeper's 1 MiB, and the next one the announced limit.
+    ask("create table many (k UInt32, v String) engine = KeeperMap('/many') primary key k")
+    ask("insert into many select number, toString(number) from numbers(20000)")
+    try:
+        ask("insert into many select number + 20000, repeat('v', 1000) from numbers(5000) settings insert_keeper_max_retries = 0")
+    except RuntimeError as error:
+        assert "exceeds limit 4194304" in str(error), error
+    assert ask("select count() from many") == [("20000",)]
+
     replicated = "engine = ReplicatedMergeTree('/clickhouse/tables/t', '{}') order by a"
     for replica in ("one", "two"):
         ask(f"create table {replica} (a UInt64) " + replicated.format(replica))

@@ -8,8 +8,10 @@ pub const REQUEST_FRAME_BYTES: u64 = 64 << 10;
 /// The largest request of a client for which every other limit can make room, in bytes.
 pub const REQUEST_BYTES_MAX: u64 = 56 << 20;
 
-/// Raises the limits that a request of this size goes through, where the defaults are too small for it. They leave the same
-/// room around it as the defaults do.
+/// The room that a raised `limits.change_bytes` leaves beside the largest request.
+pub const CHANGE_ROOM_BYTES: u64 = 5 << 20;
+
+/// Raises the limits that a request of this size goes through, where the defaults are too small for it.
 pub fn raise_request_limits(document: &mut Document<'_>, request_bytes: u64) {
     let least = document.default_bytes("limits.request_bytes");
     let request = request_bytes.min(REQUEST_BYTES_MAX) + REQUEST_FRAME_BYTES;
@@ -17,7 +19,7 @@ pub fn raise_request_limits(document: &mut Document<'_>, request_bytes: u64) {
         return;
     }
     let entry = document.default_bytes("limits.entry_bytes");
-    let change = request + document.default_bytes("limits.change_bytes").saturating_sub(least);
+    let change = request + CHANGE_ROOM_BYTES;
     let segment = ((entry + change) * 8).next_multiple_of(1 << 20);
     document.put("limits.request_bytes", &request.to_string());
     document.put("limits.change_bytes", &change.to_string());

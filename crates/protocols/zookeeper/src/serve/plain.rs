@@ -8,7 +8,7 @@ use super::counts::LatencyKind;
 use super::memory::SMALL_READ_BYTES;
 use super::query::Query;
 use crate::error::Code;
-use crate::tables::read::{Contents, ReadContext};
+use crate::tables::read::Contents;
 use crate::tables::{Tree, zxid};
 use crate::wire::{Frames, OpCode, PathWithWatch, Reader, RequestHeader, Stat};
 
@@ -54,7 +54,7 @@ impl Client {
         reads.extend(whole);
         let view = self.shared().handle.view();
         let identities = self.credentials.identities().clone();
-        let read_context = ReadContext { state: &view.state, identities: &identities };
+        let read_context = self.shared().read_context(&view.state, &identities);
         let nodes: Vec<_> = reads.iter().map(|read| Tree(&view.state).node(&read.path)).collect();
         let mut count = 0;
         let mut bytes = 0;
@@ -82,7 +82,7 @@ impl Client {
         let header = RequestHeader { xid, opcode: query.opcode.number() };
         let Some(read) = PlainRead::of(header, &query.body) else { return false };
         let view = self.shared().handle.view();
-        let read_context = ReadContext { state: &view.state, identities: &query.identities };
+        let read_context = self.shared().read_context(&view.state, &query.identities);
         let found = read_context.contents(&read.path, Tree(&view.state).node(&read.path));
         self.answer_plainly(&read, zxid(view.revision()), found)
     }

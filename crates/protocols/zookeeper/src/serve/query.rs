@@ -28,6 +28,8 @@ pub(super) struct QueryContext {
     pub(super) hides_super: bool,
     /// A list stops once it is larger than this.
     pub(super) bytes_max: usize,
+    /// See [`ReadContext`].
+    pub(super) keeper_request_bytes: usize,
 }
 
 /// An answer that is built whole.
@@ -47,7 +49,11 @@ impl BuiltResponse {
 
 impl Query {
     pub(super) fn answer(&self, state: &State, query_context: QueryContext) -> BuiltResponse {
-        let read_context = ReadContext { state, identities: &self.identities };
+        let read_context = ReadContext {
+            state,
+            identities: &self.identities,
+            keeper_request_bytes: query_context.keeper_request_bytes,
+        };
         if self.opcode != OpCode::MultiRead {
             let found = |reply| BuiltResponse { reply, ..BuiltResponse::of(Code::Ok) };
             return self.answer_one(read_context, query_context).map_or_else(BuiltResponse::of, found);

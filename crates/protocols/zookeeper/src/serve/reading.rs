@@ -12,7 +12,6 @@ use super::long_list::{LongList, UnsentResponse};
 use super::memory::{Granted, MemoryWait, ResponseMemory, SMALL_READ_BYTES};
 use super::query::{BuiltResponse, Query, QueryContext};
 use crate::error::Code;
-use crate::tables::read::ReadContext;
 use crate::tables::{NODES, zxid};
 use crate::watch::WatchType;
 use crate::wire::{Dialect, OpCode, Operation, Operations, ReadKind, ReadRequest, Reader};
@@ -88,12 +87,11 @@ impl Client {
         request: &ReadRequest<'_>,
     ) -> Result<Found, ReadWait> {
         let about = request.path.as_bytes();
-        let (count, trailer) =
-            match (ReadContext { state: &view.state, identities: &query.identities }).long_list(request) {
-                Ok(Some(long)) => long,
-                Ok(None) => return self.build(view, query, about).await,
-                Err(code) => return Ok(Found::refused(code)),
-            };
+        let (count, trailer) = match self.shared().read_context(&view.state, &query.identities).long_list(request) {
+            Ok(Some(long)) => long,
+            Ok(None) => return self.build(view, query, about).await,
+            Err(code) => return Ok(Found::refused(code)),
+        };
         let mut list = LongList::new(view.clone(), &request.path, count, trailer);
         let bytes = self.keep_alive_during(list.measure()).await;
         let limit = match (self.dialect(), self.shared().options.list_bytes) {
@@ -110,8 +108,13 @@ impl Client {
     async fn build(&mut self, view: &Arc<View>, query: &Query, about: &[u8]) -> Result<Found, ReadWait> {
         let limit = self.answer_limit();
         let hides_super = self.shared().options.skip_access_lists;
-        let query_context =
-            QueryContext { session: self.session(), dialect: self.dialect(), hides_super, bytes_max: limit.bytes };
+        let query_context = QueryContext {
+            session: self.session(),
+            dialect: self.dialect(),
+            hides_super,
+            bytes_max: limit.bytes,
+            keeper_request_bytes: self.shared().keeper_request_bytes,
+        };
         let (mut built, room) = match self.take_room() {
             Some(ResponseMemory::LargeWorkPermit(turn)) => self.build_large(turn, view, query, query_context).await,
             room => {

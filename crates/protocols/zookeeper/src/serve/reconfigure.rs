@@ -13,7 +13,6 @@ use super::shared::Shared;
 use crate::auth;
 use crate::error::Code;
 use crate::tables::members::{PROTOCOL_NAME, Server};
-use crate::tables::read::ReadContext;
 use crate::tables::{Tree, path, zxid};
 use crate::wire::{Identity, Malformed, Reader, permission};
 
@@ -57,7 +56,7 @@ pub(super) async fn reconfigure(
     shared.update_config_node(&stated).await;
     let view = shared.handle.barrier().await.map_err(ReconfigError::Failed)?;
     let identities = [Identity::new(auth::SUPER, "")];
-    let record = ReadContext { state: &view.state, identities: &identities }.data(path::CONFIG)?;
+    let record = shared.read_context(&view.state, &identities).data(path::CONFIG)?;
     Ok((zxid(view.revision()), record))
 }
 

@@ -23,6 +23,7 @@ use crate::metrics::stats::Stats;
 use crate::prepare::PROTOCOL;
 use crate::settings::ZooKeeperOptions;
 use crate::tables::members::{self, Advertised};
+use crate::tables::read::ReadContext;
 use crate::tables::{Tree, path};
 use crate::watch::Watches;
 use crate::wire::{Identity, Password};
@@ -31,6 +32,8 @@ use crate::wire::{Identity, Password};
 pub(crate) struct Shared {
     pub(crate) handle: Handle,
     pub(crate) options: ZooKeeperOptions,
+    /// See [`ZooKeeperOptions::keeper_request_bytes`].
+    pub(super) keeper_request_bytes: usize,
     /// The client addresses that `/zookeeper/config` shows.
     pub(super) advertised: Advertised,
     /// Where clients connect.
@@ -156,6 +159,11 @@ pub(super) struct Registration {
 }
 
 impl Shared {
+    /// Reads `state` for a client with these identities.
+    pub(super) fn read_context<'a>(&self, state: &'a state::State, identities: &'a [Identity]) -> ReadContext<'a> {
+        ReadContext { state, identities, keeper_request_bytes: self.keeper_request_bytes }
+    }
+
     pub(super) fn new(handle: Handle, options: ZooKeeperOptions, address: SocketAddr) -> Arc<Shared> {
         let advertised = options.advertised().unwrap_or_else(|error| {
             warn!(%error, "no client address to advertise");
@@ -163,6 +171,7 @@ impl Shared {
         });
         let limiter = options.listener.limiter();
         Arc::new(Shared {
+            keeper_request_bytes: options.keeper_request_bytes(handle.limits().request_bytes),
             requests: AllRequests::new(handle.share()),
             watch_memory: WatchMemory::new(options.total_watch_bytes),
             refused_sessions: LogThrottle::default(),

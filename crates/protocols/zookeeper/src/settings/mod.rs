@@ -37,7 +37,7 @@ pub(crate) const KEYS: Keys<ZooKeeperSettings> = &[LISTENER_KEYS, options::KEYS,
 const LISTENER_KEYS: &[SettingKey<ZooKeeperSettings>] = frontend::listener_keys!("zookeeper", options.listener, {
     connections: "ZooKeeper: `maxCnxns`.",
     connections_per_address: "ZooKeeper: `maxClientCnxns`.",
-    max_request_bytes(KIB, 64 * MIB): "Beyond it the connection is closed. ZooKeeper: `jute.maxbuffer`.",
+    max_request_bytes(KIB, 64 * MIB): "Beyond it the connection is closed. ZooKeeper: `jute.maxbuffer`. For ClickHouse, the default is 4MiB.",
     tls_certificate: "ZooKeeper: `ssl.keyStore.location`.",
     tls_client_authorities: "ZooKeeper: `ssl.trustStore.location`.",
     tls_client_optional: "ZooKeeper: `ssl.clientAuth=want`.",

@@ -6,12 +6,19 @@ use std::time::Duration;
 
 use frontend::credentials::{Reloaded, UserFile};
 use frontend::{ListenerSettings, TlsPolicy};
+use settings::translation::request_limits::REQUEST_FRAME_BYTES;
 use settings::{GIB, KIB, milliseconds, seconds};
 
 use super::ZooKeeperSettings;
 use crate::auth::gssapi::Naming;
 use crate::serve::WORD_CHOICES;
 use crate::tables::members::Advertised;
+
+/// The default of ZooKeeper's `jute.maxbuffer`.
+const USUAL_REQUEST_BYTES: usize = 0xf_ffff;
+
+/// The default for clients of Keeper, which has no limit. It holds the removal of ClickHouse's window of 10,000 inserts.
+const KEEPER_REQUEST_BYTES: usize = 4 << 20;
 
 settings::section! {
     /// What the leader decides by: must be the same on all members.
@@ -33,7 +40,7 @@ settings::section! {
         listener: ListenerSettings = ListenerSettings {
             connections_per_address: 60,
             default_tls_mode: TlsPolicy::Off,
-            ..ListenerSettings::new(0xf_ffff)
+            ..ListenerSettings::new(USUAL_REQUEST_BYTES)
         };
         /// Bytes of the unanswered requests of one connection. Beyond it the connection is not read. One request always fits.
         outstanding_bytes: usize = 4 << 20;
@@ -124,6 +131,15 @@ impl ZooKeeperOptions {
     pub fn check(&self) -> Result<(), String> {
         Naming::new(self)?;
         self.advertised().map(|_| ()).map_err(|error| format!("zookeeper.advertised_addresses: {error}"))
+    }
+
+    /// The largest request of a client of Keeper. `member_bytes` is `limits.request_bytes`.
+    pub(crate) fn keeper_request_bytes(&self, member_bytes: usize) -> usize {
+        let room = member_bytes.saturating_sub(usize::try_from(REQUEST_FRAME_BYTES).unwrap_or(usize::MAX));
+        match self.listener.max_request_bytes {
+            USUAL_REQUEST_BYTES => room.clamp(USUAL_REQUEST_BYTES, KEEPER_REQUEST_BYTES),
+            stated => stated,
+        }
     }
 
     /// The client addresses that are told.

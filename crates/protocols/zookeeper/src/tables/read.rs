@@ -23,6 +23,8 @@ pub(crate) struct ReadContext<'a> {
     pub(crate) state: &'a State,
     /// Who the client has proven to be.
     pub(crate) identities: &'a [Identity],
+    /// The value of `/keeper/max_request_size`.
+    pub(crate) keeper_request_bytes: usize,
 }
 
 /// A node's data and numbers.
@@ -53,8 +55,8 @@ impl<'a> ReadContext<'a> {
     /// What the client may see of the `node` that was found at a path.
     pub(crate) fn contents(self, path: &str, node: Option<Node<'a>>) -> Result<Contents<'a>, Code> {
         let Some(node) = node else {
-            let data = keeper::announcement(path).ok_or(Code::NoNode)?;
-            return Ok(Contents { data: Some(data.into()), stat: stat_of(data) });
+            let data = keeper::announcement(path, self.keeper_request_bytes).ok_or(Code::NoNode)?;
+            return Ok(Contents { stat: stat_of(&data), data: Some(data) });
         };
         let access_version = match self.tree().access(path) {
             Some(access) if auth::is_granted(&access.list, permission::READ, self.identities) => access.version,

@@ -42,7 +42,7 @@ pub(crate) struct FrameHead {
 pub(crate) struct Frames {
     /// Filled from the socket, at its end.
     pub(crate) buffer: BytesMut,
-    limit: usize,
+    pub(crate) limit: usize,
     /// The most room for a read, and the largest frame whose buffer is kept.
     pub(crate) read_bytes: usize,
 }

@@ -52,7 +52,7 @@ async fn children_are_listed_by_kind_and_watched() {
     assert_eq!(client.call(REMOVE_RECURSIVE, &remove).await.code, 0);
     assert_eq!(client.call(FILTERED_LIST, &filtered("/l", false, 0)).await.code, -101);
     let flags = client.call(GET_DATA, &with_watch("/keeper/feature_flags", false)).await;
-    assert_eq!((flags.code, &flags.body[..6]), (0, &buffer(&[0b1111_1110, 0b1111_0000])[..]));
+    assert_eq!((flags.code, &flags.body[..6]), (0, &buffer(&[0b1111_1110, 0b1111_0010])[..]));
 }
 
 #[tokio::test]
@@ -187,6 +187,30 @@ async fn a_client_of_keeper_reads_a_whole_queue_at_once() {
     assert!(queue.code == 0 && queue.body.len() > 1_500_000, "{}, {} bytes", queue.code, queue.body.len());
     assert_eq!(client.call(MULTI_READ, &reads(2000)).await.code, -5, "and one of Keeper what it is allowed");
     assert_eq!(client.call(GET_DATA, &with_watch("/entry", false)).await.code, 0, "the connection goes on");
+}
+
+#[tokio::test]
+async fn a_client_of_keeper_sends_requests_of_the_announced_size() {
+    let usual = patient_options().listener.max_request_bytes;
+    for (stated, announced) in [(usual, 4 << 20), (2000, 2000)] {
+        let mut options = patient_options();
+        options.listener.max_request_bytes = stated;
+        let member = Member::start(options).await;
+        // A request begins with its xid and its operation.
+        let write = |bytes: usize| set_data("/n", &vec![1; bytes - 8 - set_data("/n", b"").len()]);
+
+        let mut client = member.client().await;
+        assert_eq!(client.call(CREATE, &create("/n", PERSISTENT)).await.code, 0);
+        let size = client.call(GET_DATA, &with_watch("/keeper/max_request_size", false)).await;
+        assert_eq!(size.body[..size.body.len() - STAT_BYTES], buffer(announced.to_string().as_bytes()));
+        assert_eq!(client.call(SET_DATA, &write(announced)).await.code, 0);
+
+        let of_zookeeper = member.client().await;
+        for (mut client, limit) in [(client, announced), (of_zookeeper, stated)] {
+            client.raw.send(&u32::try_from(limit + 1).unwrap().to_be_bytes()).await;
+            assert!(client.next().await.is_none(), "the connection closes beyond {limit}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -419,7 +419,7 @@ fn a_load_names_each_row_that_is_too_large_before_it_asks() {
         wait_until("the put", || etcd(from, "kv/put", &put));
     }
     let backup = save(&source, "large");
-    let target = Ensemble::start(1).unwrap();
+    let target = Ensemble::start_with(1, &["limits.request_bytes=2MiB"]).unwrap();
     let errors = refused(&loading(&target.members()[0], &backup, "etcd", &[]));
     for part in ["limits.request_bytes = 2097152: 2", " first: 2100", " second: 2100"] {
         assert!(errors.contains(part), "{errors}");

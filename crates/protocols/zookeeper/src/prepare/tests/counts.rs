@@ -41,7 +41,7 @@ fn the_work_of_a_request_follows_the_request_and_not_the_state() {
         fixture.ask(binding, opcode, &body).unwrap();
         assert!(fixture.work.rows_read < 20 && fixture.work.rows_written < 4, "{opcode:?}: {:?}", fixture.work);
     }
-    let read_context = ReadContext { state: &fixture.state, identities: &[] };
+    let read_context = ReadContext { state: &fixture.state, identities: &[], keeper_request_bytes: 0 };
     let read = |wanted| ReadRequest { path: "/many".into(), watch: false, wanted };
     let (_, work) = Work::of(|| {
         (

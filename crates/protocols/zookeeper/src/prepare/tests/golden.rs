@@ -133,7 +133,7 @@ fn no_data_is_not_empty_data() {
     let (mut fixture, session) = Fixture::new();
     for (path, data) in [("/none", None), ("/empty", Some(&b""[..]))] {
         fixture.ask(session, OpCode::Create, &create_with(path, data, &everybody(), 0)).unwrap();
-        let read = ReadContext { state: &fixture.state, identities: &[] }.data(path).unwrap();
+        let read = ReadContext { state: &fixture.state, identities: &[], keeper_request_bytes: 0 }.data(path).unwrap();
         assert_eq!(Reader::new(&read).buffer(), Ok(data));
         assert_eq!(fixture.stat(path).unwrap().data_length, 0);
     }
@@ -268,7 +268,7 @@ fn a_node_belongs_to_who_created_it_for_himself() {
     let owner = [Identity::new("digest", "user:smGaoVKd/cQkjm7b88GyorAUz20=")];
     let own = [Access { permissions: 31, identity: Identity::new("auth", "") }];
     fixture.operate(session, &owner, OpCode::Create, &create_with("/au", None, &own, 0)).unwrap();
-    let read_context = |identities| ReadContext { state: &fixture.state, identities };
+    let read_context = |identities| ReadContext { state: &fixture.state, identities, keeper_request_bytes: 0 };
     assert_eq!(read_context(&[]).data("/au"), Err(Code::NoAuth));
     assert_eq!(read_context(&[]).access("/au"), Err(Code::NoAuth));
     assert_eq!(read_context(&[]).exists("/au"), Err(Code::NoAuth));

@@ -238,23 +238,26 @@ fn operations_of_keeper_within_a_transaction() {
 fn what_keeper_announces_can_be_read_but_is_in_no_list() {
     let (mut fixture, session) = Fixture::new();
     let data = |fixture: &Fixture, path| {
-        let read = ReadContext { state: &fixture.state, identities: &[] }.data(path)?;
+        let read = ReadContext { state: &fixture.state, identities: &[], keeper_request_bytes: 0 }.data(path)?;
         let mut reader = Reader::new(&read);
         let data = reader.buffer().unwrap().unwrap().to_vec();
         assert_eq!(Stat::read(&mut reader).unwrap().data_length as usize, data.len());
         Ok::<_, Code>(data)
     };
-    assert_eq!(data(&fixture, "/keeper/feature_flags"), Ok(vec![0b1111_1110, 0b1111_0000]));
+    assert_eq!(data(&fixture, "/keeper/feature_flags"), Ok(vec![0b1111_1110, 0b1111_0010]));
     assert_eq!(data(&fixture, "/keeper/api_version"), Ok(b"3".to_vec()));
     assert_eq!(data(&fixture, "/keeper/availability_zone"), Err(Code::NoNode));
-    let read_context = ReadContext { state: &fixture.state, identities: &[] };
+    let read_context = ReadContext { state: &fixture.state, identities: &[], keeper_request_bytes: 0 };
     assert!(read_context.exists("/keeper/feature_flags").is_ok());
     let root = read_context.children("/", usize::MAX).unwrap();
     assert_eq!(Reader::new(&root).strings().unwrap(), ["zookeeper"]);
 
     // Whoever has nodes of his own there is told to create the parent first, and finds them.
     assert_eq!(fixture.create(session, "/keeper/app", 0), Err(code(Code::NoNode)));
-    assert_eq!(ReadContext { state: &fixture.state, identities: &[] }.exists("/keeper"), Err(Code::NoNode));
+    assert_eq!(
+        ReadContext { state: &fixture.state, identities: &[], keeper_request_bytes: 0 }.exists("/keeper"),
+        Err(Code::NoNode)
+    );
     fixture.create(session, "/keeper", 0).unwrap();
     fixture.create(session, "/keeper/app", 0).unwrap();
     fixture.create(session, "/keeper/feature_flags", 0).unwrap();

@@ -13,7 +13,7 @@ use crate::serve::delays::Stalls;
 use crate::serve::long_list::UnsentResponse;
 use crate::serve::memory::{Granted, ResponseMemory};
 use crate::watch::{WATCHED_BYTES, WatchType, listed_bytes};
-use crate::wire::{FrameError, Frames, Identity};
+use crate::wire::{Dialect, FrameError, Frames, Identity};
 
 /// Bytes that are read from a client even while no request of it may be taken: its pings stand among them, and every
 /// byte is a heartbeat.
@@ -60,6 +60,9 @@ impl Client {
     }
 
     fn take_request(&mut self, frames: &mut Frames) -> Result<bool, FrameError> {
+        if self.dialect == Dialect::Keeper {
+            frames.limit = self.shared.keeper_request_bytes;
+        }
         if self.requests.next.is_none() {
             let Some(head) = frames.head()?.filter(|_| self.memory_wait.is_none()) else { return Ok(false) };
             let identity_bytes = self.credentials.identities().iter().map(Identity::bytes).sum();
