@@ -12,8 +12,8 @@ use super::finding::{Check, Finding};
 use super::ports;
 use crate::config::Configuration;
 
-/// The longest wait for a name server.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest wait for a look-up. The system asks the second name server after 5 seconds.
+const TIMEOUT: Duration = Duration::from_secs(7);
 
 pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
     let mut lookups = JoinSet::new();
@@ -27,7 +27,9 @@ pub(super) async fn check(configuration: Arc<Configuration>) -> Vec<Finding> {
 }
 
 fn judge(host: &str, key: &str, problem: &str) -> Finding {
-    let message = format!("cannot resolve {host} ({key}): {problem}. Correct the name, or add it to DNS or /etc/hosts");
+    let message = format!(
+        "cannot resolve {host} ({key}): {problem}. Check the name and the name servers, or add it to /etc/hosts"
+    );
     Finding::error(Check::Names, message)
 }
 

@@ -76,11 +76,14 @@ async fn examine(configuration: Arc<Configuration>, member: Member) -> Vec<Findi
 /// The usual time of a connection to `address`.
 async fn round_trip(address: &str) -> io::Result<Duration> {
     let found = node::resolve(address, node::LOOKUP_TIMEOUT).await?;
+    let timed_out = |_| io::Error::from(ErrorKind::TimedOut);
+    let reached = timeout(TIMEOUT, node::connect_to_any(&found)).await.map_err(timed_out)??.peer_addr()?;
+
     let begin = Instant::now();
     let mut times = Vec::new();
     while times.len() < ROUND_TRIPS && (times.is_empty() || begin.elapsed() < TIMEOUT) {
         let start = Instant::now();
-        timeout(TIMEOUT, TcpStream::connect(&found[..])).await.map_err(|_| io::Error::from(ErrorKind::TimedOut))??;
+        timeout(TIMEOUT, TcpStream::connect(reached)).await.map_err(timed_out)??;
         times.push(start.elapsed());
     }
     times.sort_unstable();

@@ -1,4 +1,4 @@
-//! Look-ups of host names, for peers, listeners and all protocols.
+//! Look-ups of host names, and connections to their addresses, for peers, listeners, commands and all protocols.
 //!
 //! # Problem
 //!
@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 use plumbing::address::{HostPort, bare};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -30,6 +31,8 @@ use crate::LogThrottle;
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The wait for a look-up, if the name has known addresses.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(100);
+/// The head start of each address of a name. RFC 8305 recommends this time.
+const HEAD_START: Duration = Duration::from_millis(250);
 /// How long addresses are used by default after their look-up. Later, another server may have them.
 const KEEP: Duration = Duration::from_secs(30);
 /// The most look-ups under way in one resolver. Further ones wait.
@@ -228,7 +231,7 @@ pub async fn resolve(address: &str, limit: Duration) -> Result<Vec<SocketAddr>, 
     SHARED.resolve(address, limit).await
 }
 
-/// Connects to the first address of `host:port` that accepts. The caller limits the time.
+/// Looks `host:port` up, and connects to [any of its addresses](connect_to_any). The caller limits the time.
 ///
 /// # Errors
 /// The name has no address, or the last of its addresses fails.
@@ -238,7 +241,34 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
     if let Some(wildcard) = found.iter().find(|found| found.ip() == Ipv6Addr::UNSPECIFIED).copied() {
         found.push((Ipv4Addr::LOCALHOST, wildcard.port()).into());
     }
-    TcpStream::connect(&found[..]).await
+    connect_to_any(&found).await
+}
+
+/// Connects to the first address that accepts. The caller limits the time.
+///
+/// The next attempt begins when one fails, or after a short head start. So a silent address only delays the connection.
+///
+/// # Errors
+/// All addresses fail. The error is the last one.
+pub async fn connect_to_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    if let [only] = addresses {
+        return TcpStream::connect(only).await;
+    }
+
+    let mut untried = addresses.iter();
+    let mut attempts = JoinSet::new();
+    let mut problem = io::Error::other("the name has no address");
+    loop {
+        if let Some(&address) = untried.next() {
+            attempts.spawn(TcpStream::connect(address));
+        }
+        let Ok(ended) = timeout(HEAD_START, attempts.join_next()).await else { continue };
+        match ended.transpose()? {
+            Some(Ok(socket)) => return Ok(socket),
+            Some(Err(error)) => problem = error,
+            None => return Err(problem),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -321,6 +351,22 @@ mod tests {
             names.remember(&format!("{number:05}"), Vec::new());
         }
         assert!(names.known.len() == NAMES_MAX && !names.known.contains_key("00000"));
+    }
+
+    #[tokio::test]
+    async fn a_silent_or_closed_address_only_delays_a_connection() {
+        // The system drops further attempts once the queue of a listener is full.
+        let silent = tokio::net::TcpSocket::new_v4().unwrap();
+        silent.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let silent = silent.listen(0).unwrap();
+        let _queued = TcpStream::connect(silent.local_addr().unwrap()).await.unwrap();
+        let closed: SocketAddr = test_kit::free_address().parse().unwrap();
+        let open = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+
+        let addresses = [silent.local_addr().unwrap(), closed, open.local_addr().unwrap()];
+        let socket = test_kit::within(connect_to_any(&addresses)).await.unwrap();
+        assert_eq!(socket.peer_addr().unwrap(), addresses[2]);
+        assert_eq!(connect_to_any(&[closed; 2]).await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[tokio::test]

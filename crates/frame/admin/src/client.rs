@@ -223,6 +223,9 @@ pub(crate) async fn decode<T: DeserializeOwned>(
     answer: impl Future<Output = anyhow::Result<Incoming>>,
     limit: Duration,
 ) -> anyhow::Result<T> {
+    // The limit is for the member. A slow name server must not use it up, and the connection reuses this answer.
+    node::resolve(address, node::LOOKUP_TIMEOUT).await.with_context(|| format!("cannot connect to {address}"))?;
+
     let answer = timeout(limit, async { read(address, answer.await?).await }).await;
     let answer = answer.with_context(|| format!("{address}: timed out after {limit:?}"))??;
     serde_json::from_slice(&answer)

@@ -9,6 +9,7 @@ use std::time::Duration;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::client::{HttpClient, HttpConnector};
 use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Certificate, ClientBuilder, NoProxy, Proxy};
 
 use super::checksum::WithChecksum;
@@ -51,6 +52,16 @@ pub(super) struct Connector(reqwest::Client);
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(self.0.clone()))
+    }
+}
+
+/// Look-ups by the resolver of the process. An attempt that times out leaves the late answer to the next one.
+struct SharedResolver;
+
+impl Resolve for SharedResolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let address = format!("{}:0", name.as_str());
+        Box::pin(async move { Ok(Box::new(node::resolve(&address, node::LOOKUP_TIMEOUT).await?.into_iter()) as Addrs) })
     }
 }
 
@@ -152,6 +163,7 @@ fn finished(builder: ClientBuilder) -> io::Result<Connector> {
         .user_agent(concat!("conclave/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())
         .http1_only()
+        .dns_resolver(SharedResolver)
         .connect_timeout(CONNECT_TIMEOUT)
         .pool_idle_timeout(IDLE_TIMEOUT)
         .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX)

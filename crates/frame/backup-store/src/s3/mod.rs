@@ -30,7 +30,7 @@ use crate::InvalidOption;
 
 /// The longest silence of the server.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Threads that resolve names and read files of keys.
+/// Threads that read files of keys.
 const BLOCKING_THREADS_MAX: usize = 4;
 
 /// A prefix in a bucket. Its clones and stores share one client, which is built at the first request.

@@ -8,11 +8,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::handshake::HandshakeError;
-use crate::{Encryption, Resolver};
+use crate::{Encryption, Resolver, connect_to_any};
 
 /// Timeout for resolving a host name. A slower answer serves the next attempt.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for connecting to one resolved address.
+/// Timeout for connecting, for each resolved address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -37,28 +37,20 @@ pub(super) fn routes(addresses: impl Iterator<Item = String>, encryption: Option
     routes.collect()
 }
 
-/// Connects to a peer. Each resolved address gets its own timeout.
+/// Connects to a peer.
 pub(super) async fn dial(
     route: &Route,
     resolver: &Resolver,
     encryption: Option<&Encryption>,
 ) -> Result<MaybeTls, HandshakeError> {
     let found = resolver.resolve(&route.address, RESOLVE_TIMEOUT).await.map_err(io::Error::from)?;
-    let mut problem = HandshakeError::Broken(io::Error::other("host name not found"));
-    for address in found {
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-            Ok(Ok(socket)) => {
-                socket.set_nodelay(true)?;
-                return match encryption.filter(|_| route.encrypted) {
-                    Some(encryption) => encrypt(&encryption.mutual, &route.address, socket).await,
-                    None => Ok(MaybeTls::Plain(socket)),
-                };
-            }
-            Ok(Err(broken)) => problem = broken.into(),
-            Err(_) => problem = HandshakeError::TimedOut,
-        }
+    let limit = CONNECT_TIMEOUT.saturating_mul(u32::try_from(found.len()).unwrap_or(u32::MAX));
+    let socket = timeout(limit, connect_to_any(&found)).await.map_err(|_| HandshakeError::TimedOut)??;
+    socket.set_nodelay(true)?;
+    match encryption.filter(|_| route.encrypted) {
+        Some(encryption) => encrypt(&encryption.mutual, &route.address, socket).await,
+        None => Ok(MaybeTls::Plain(socket)),
     }
-    Err(problem)
 }
 
 async fn encrypt(mutual: &MutualTls, address: &str, socket: TcpStream) -> Result<MaybeTls, HandshakeError> {
