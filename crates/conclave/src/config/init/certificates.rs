@@ -27,7 +27,7 @@ pub(crate) struct Pair {
 pub(super) struct Holder {
     subject: DistinguishedName,
     /// Host names, and IP addresses without brackets.
-    pub(super) hosts: Vec<String>,
+    hosts: Vec<String>,
 }
 
 impl Holder {
@@ -41,6 +41,8 @@ impl Holder {
     pub(super) fn of(certificate: &str) -> anyhow::Result<Holder> {
         read(certificate, |certificate| {
             let host = |name: &GeneralName<'_>| match *name {
+                // Members refuse a certificate that has such a name.
+                GeneralName::DNSName(name) if name.ends_with('.') => None,
                 GeneralName::DNSName(name) => Some(name.to_owned()),
                 GeneralName::IPAddress(bytes) => {
                     let short = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
@@ -52,6 +54,14 @@ impl Holder {
             let hosts = names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect();
             Ok(Holder { subject: subject(certificate)?, hosts })
         })
+    }
+
+    /// Adds a host, and says whether it is new. A name in a certificate has no brackets and no final dot.
+    pub(super) fn add_host(&mut self, host: &str) -> bool {
+        let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_owned();
+        let is_new = !self.hosts.contains(&host);
+        self.hosts.extend(is_new.then_some(host));
+        is_new
     }
 
     fn parameters(self, days: i64) -> anyhow::Result<CertificateParams> {
@@ -154,4 +164,19 @@ fn subject(certificate: &X509Certificate<'_>) -> anyhow::Result<DistinguishedNam
     let is_whole = subject.iter().count() == parts && certificate.subject().iter_attributes().count() == parts;
     ensure!(is_whole, "its subject repeats or joins attributes: sign with OpenSSL");
     Ok(subject)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_in_a_certificate_has_no_final_dot() {
+        let authority = Authority::new("ca").unwrap();
+        let faulty = authority.issue_lasting("m1", vec!["n1.test.".to_owned()], 9).unwrap();
+        let mut holder = Holder::of(&faulty.certificate).unwrap();
+        assert_eq!(["n1.test.", "n1.test", "[fd00::1]"].map(|host| holder.add_host(host)), [true, false, true]);
+        let renewed = authority.sign(holder).unwrap();
+        assert_eq!(Holder::of(&renewed.certificate).unwrap().hosts, ["n1.test", "fd00::1"]);
+    }
 }

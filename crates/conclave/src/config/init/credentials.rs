@@ -103,12 +103,11 @@ impl Credentials<'_> {
     /// Signs a certificate for a new member, unless its folder has one for its host.
     pub(super) fn add_member(&mut self, member: &Member) -> anyhow::Result<()> {
         let stem = format!("{}/member", member.name);
-        let host = member.host().trim_matches(['[', ']']).to_owned();
-        if self.holder(&stem).is_ok_and(|holder| holder.hosts.contains(&host)) {
+        if self.holder(&stem).is_ok_and(|mut holder| !holder.add_host(member.host())) {
             return Ok(());
         }
         let mut holder = Holder::named(&member.name);
-        holder.hosts.push(host);
+        holder.add_host(member.host());
         self.sign(MEMBERS, &stem, holder)
     }
 
@@ -129,9 +128,9 @@ impl Credentials<'_> {
         renewed.retain(|stem| name == MEMBERS || self.has_pair(stem));
         for stem in renewed {
             let mut holder = self.holder(&stem)?;
-            let member = self.members.iter().find(|member| stem == format!("{}/member", member.name));
-            let host = member.map(|member| member.host().trim_matches(['[', ']']).to_owned());
-            holder.hosts.extend(host.filter(|host| !holder.hosts.contains(host)));
+            if let Some(member) = self.members.iter().find(|member| stem == format!("{}/member", member.name)) {
+                holder.add_host(member.host());
+            }
             self.sign(name, &stem, holder)?;
         }
         Ok(())
