@@ -1,6 +1,6 @@
-# The image. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave .
+# The image. In the root of the repository: docker build --file packaging/Dockerfile --tag localhost/conclave:0.3.0 .
 # It runs one member with the mounted /etc/conclave/conclave.toml, or a test cluster if CONCLAVE_DEV_HOST is set: see compose.yaml.
-# Its data belongs into /var/lib/conclave, or into a folder that user 10001 owns.
+# Its data belongs into /var/lib/conclave. Any user may write to that folder, so the image runs under any user ID.
 # `cargo xtask package image` needs no Docker. It takes ENV, USER, VOLUME, EXPOSE, ENTRYPOINT and CMD from the last stage.
 
 FROM rust:1.95-bookworm AS build
@@ -9,7 +9,7 @@ COPY . .
 RUN cargo xtask package static --without-training
 
 FROM debian:bookworm-slim
-RUN useradd --uid 10001 --home-dir /var/lib/conclave --create-home conclave
+RUN useradd --uid 10001 --home-dir /var/lib/conclave --no-create-home conclave && install --directory --owner 10001 --mode 1777 /var/lib/conclave
 COPY --from=build /conclave/target/package/conclave /usr/local/bin/
 COPY --from=build /conclave/LICENSE /conclave/target/package/THIRD-PARTY-LICENSES /usr/share/doc/conclave/
 # The CAs of S3 servers.

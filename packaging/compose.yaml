@@ -7,6 +7,9 @@ services:
       CONCLAVE_DEV_ADVERTISE: conclave
       CONCLAVE_DEV_MEMBERS: "1"
       CONCLAVE_DEV_PROTOCOLS: etcd,zookeeper,kafka,nacos
+      # The CLUSTER_ID of your Kafka brokers. This one is in Kafka's own compose files. It counts only for a new volume.
+      CONCLAVE_DEV_SET: kafka.cluster_id=4L6g3nShT-eMCtK--X86sw
+    restart: unless-stopped
     ports:
       - 127.0.0.1:2379:2379 # etcd
       - 127.0.0.1:2181:2181 # ZooKeeper

@@ -7,6 +7,8 @@
 //! | `dev …` | the same with an option for each variable `CONCLAVE_DEV_OPTION`. Options on the command line win |
 
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
@@ -38,6 +40,7 @@ fn rewrite(
     variable: impl Fn(&str) -> Option<String>,
 ) -> anyhow::Result<Vec<OsString>> {
     if words.get(1).is_some_and(|command| command == "container") {
+        refuse_unreadable(file)?;
         let is_probe = words.get(2).is_some_and(|task| task == "health");
         let command: &[&str] = match (is_probe, file.exists(), variable("host").is_some()) {
             // A member without a quorum must not be restarted. Tests wait for `dev` until it serves.
@@ -59,6 +62,18 @@ fn rewrite(
         words.splice(2..2, dev_options(&variable)?.into_iter().map(OsString::from));
     }
     Ok(words)
+}
+
+/// A mounted folder belongs to a user of the host. Its file would look as if it were missing.
+fn refuse_unreadable(file: &Path) -> anyhow::Result<()> {
+    if !File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+        return Ok(());
+    }
+    let user = rustix::process::geteuid().as_raw();
+    bail!(
+        "user {user} may not read {}: run `chown -R {user}` on the mounted folder, or start the container as its owner with --user",
+        file.display()
+    )
 }
 
 fn dev_options(variable: &impl Fn(&str) -> Option<String>) -> anyhow::Result<Vec<String>> {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use node::{DIARY_FOLDER, LOG_FOLDER, PEERS_FOLDER, SNAPSHOT_FOLDER, unfinished_recovery};
-use rustix::fs::{CWD, Dir, FileType, Mode, OFlags, fstat, openat};
+use rustix::fs::{Access, CWD, Dir, FileType, Mode, OFlags, access, fstat, openat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
 
@@ -19,6 +19,20 @@ pub(crate) const MEMBER_FOLDERS: [&str; 4] = [LOG_FOLDER, SNAPSHOT_FOLDER, PEERS
 pub(crate) fn existing(folder: &Path) -> PathBuf {
     let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     absolute.ancestors().find(|folder| folder.exists()).unwrap_or(Path::new("/")).to_owned()
+}
+
+/// Adds the remedy to the error of a start, if this user may not write to the data folder.
+pub(crate) fn explain_denial(error: anyhow::Error, data: &Path) -> anyhow::Error {
+    let folder = existing(data);
+    if access(&folder, Access::WRITE_OK) != Err(Errno::ACCESS) {
+        return error;
+    }
+    let user = geteuid().as_raw();
+    let shown = data.display();
+    anyhow::anyhow!(
+        "{error}. User {user} may not write to {}: create {shown} if need be, and run `chown -R {user} {shown}`",
+        folder.display()
+    )
 }
 
 /// Has `write` change the data folder, and gives what it wrote to the folder's owner. A missing folder gets the owner of the one

@@ -210,12 +210,13 @@ async fn start(
     let options = node::Options { encryption, ..configuration.node_options() };
     backup::begin_at(configuration.first_revision, &options, &protocols)
         .with_context(|| format!("cannot apply first_revision to data folder {}", options.data.display()))?;
+    let data = options.data.clone();
     let mut member =
         backup::start(options, protocols, configuration.backup_options()).await.map_err(|error| match error {
             node::StartError::Listen { source, .. } => {
                 anyhow::Error::new(ListenError::new(&configuration.listen_on(PEER).expect(REQUIRED), source))
             }
-            other => other.into(),
+            other => crate::file_owner::explain_denial(other.into(), &data),
         })?;
     let handle = member.handle();
     scopes.connections.draw_on(handle.memory());

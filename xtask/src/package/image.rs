@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context as _;
+use serde_json::{Value, json};
 
 use super::program::{Architecture, Program};
 use super::{Staging, VERSION, files_in, licences, read};
@@ -42,8 +43,15 @@ pub(super) fn pack(staging: &Staging, program: &Program) -> anyhow::Result<()> {
     }
     must_succeed(configure.args(options(&dockerfile)?).current_dir(&folder))?;
     umoci(&["gc", "--layout=layout"])?;
+    add_docker_manifest(&folder.join("layout"))?;
     let archive = staging.finished(&file_name(program.architecture));
-    must_succeed(staging.tar(&folder.join("layout"), &archive).args(["--create", "oci-layout", "index.json", "blobs"]))
+    must_succeed(staging.tar(&folder.join("layout"), &archive).args([
+        "--create",
+        "oci-layout",
+        "index.json",
+        "manifest.json",
+        "blobs",
+    ]))
 }
 
 /// Writes `layer.tar` with all files of the image.
@@ -67,7 +75,20 @@ fn layer(staging: &Staging, program: &Program, user: &str, folder: &Path) -> any
     let tar = |arguments: &[&str]| must_succeed(staging.tar(&files, &folder.join("layer.tar")).args(arguments));
     tar(&["--create", "--exclude=var/lib/conclave", "etc", "usr", "var"])?;
     tar(&["--append", "--mode=1777", "tmp"])?;
-    tar(&["--append", &format!("--owner={user}"), &format!("--group={user}"), "var/lib/conclave"])
+    tar(&["--append", "--mode=1777", &format!("--owner={user}"), &format!("--group={user}"), "var/lib/conclave"])
+}
+
+/// Writes `manifest.json` into an OCI layout. Docker before version 25 loads an archive only by that file.
+fn add_docker_manifest(layout: &Path) -> anyhow::Result<()> {
+    let json = |file: &str| anyhow::Ok(serde_json::from_str::<Value>(&read(layout.join(file))?)?);
+    let blob = |descriptor: &Value| {
+        let digest = descriptor["digest"].as_str().context("umoci wrote no digest")?;
+        anyhow::Ok(format!("blobs/{}", digest.replace(':', "/")))
+    };
+    let image = json(&blob(&json("index.json")?["manifests"][0])?)?;
+    let manifest =
+        json!([{"Config": blob(&image["config"])?, "RepoTags": [NAME], "Layers": [blob(&image["layers"][0])?]}]);
+    Ok(fs::write(layout.join("manifest.json"), manifest.to_string())?)
 }
 
 /// The values of an instruction in the last stage of a Dockerfile.
@@ -96,7 +117,16 @@ fn options(dockerfile: &str) -> anyhow::Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{options, read};
+    use super::{NAME, options, read};
+
+    #[test]
+    fn all_files_name_the_image_by_one_tag() {
+        for file in ["packaging/Dockerfile", "packaging/compose.yaml", "docs/install.md"] {
+            let text = read(crate::root().join(file)).unwrap();
+            let named = text.matches("localhost/conclave").count();
+            assert!(named > 0 && text.matches(NAME).count() == named, "{file}");
+        }
+    }
 
     #[test]
     fn the_image_has_the_user_and_the_command_that_the_chart_expects() {

@@ -14,7 +14,18 @@ use crate::pinned::Tool::{
 const INSTALLERS: &[&str] = &["apt-get", "git", "go", "javac", "micromamba", "mvn", "npm", "python3"];
 
 /// The programs that `cargo xtask package release` and `package try` need.
-const PACKAGING: &[&str] = &["dh", "help2man", "java", "micromamba", "umoci", "skopeo", "systemd-analyze"];
+const PACKAGING: &[&str] = &[
+    "dh",
+    "docker-compose",
+    "dockerd",
+    "help2man",
+    "java",
+    "micromamba",
+    "podman",
+    "umoci",
+    "skopeo",
+    "systemd-analyze",
+];
 
 /// The programs that `cargo xtask operations` needs.
 const OPERATIONS: &[&str] = &["apt-get", "dh", "help2man", "javac", "micromamba", "mvn", "systemctl"];

@@ -4,14 +4,15 @@
 //! parent is the *thread* that started it, so [`Children::start`] must run on the main thread, which lives as long as the
 //! process. Members stand in process groups of their own: Ctrl-C at the terminal reaches `dev` alone, which stops them.
 
-use std::fs::OpenOptions;
+use std::fs::{File, OpenOptions};
+use std::io::{BufRead as _, BufReader, PipeReader, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::process::{Child, Command};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::Event;
 use super::narration::ClusterState;
@@ -35,6 +36,16 @@ pub(super) struct Children {
 /// How long members may take to stop: leadership is handed over and connections are closed.
 const STOP: Duration = Duration::from_secs(15);
 
+/// How long the last lines of an ended member may take. Nobody may be reading our output.
+const LAST_LINES: Duration = Duration::from_secs(1);
+
+/// A member's process.
+struct Running {
+    child: Child,
+    /// Closes when its whole log has been passed on.
+    log_end: oneshot::Receiver<()>,
+}
+
 impl Children {
     /// Starts all members. Must run on the main thread.
     pub(super) fn start(
@@ -45,9 +56,9 @@ impl Children {
         let target = watch::Sender::new(Target::Run);
         let mut running = tokio::task::JoinSet::new();
         for (place, member) in plan.members.iter().enumerate() {
-            let child = spawn(member).with_context(|| format!("cannot start {}", member.name))?;
-            scene.started(place, child.id());
-            running.spawn(keep(place, child, target.subscribe(), events.clone()));
+            let process = spawn(plan, member).with_context(|| format!("cannot start {}", member.name))?;
+            scene.started(place, process.child.id());
+            running.spawn(keep(place, process, target.subscribe(), events.clone()));
         }
         Ok(Children { target, running })
     }
@@ -75,12 +86,27 @@ impl Children {
     }
 }
 
-fn spawn(member: &Planned) -> anyhow::Result<Child> {
+fn spawn(plan: &Plan, member: &Planned) -> anyhow::Result<Running> {
     let log = OpenOptions::new()
         .create(true)
         .append(true)
         .open(&member.log)
         .with_context(|| format!("cannot write {}", member.log.display()))?;
+
+    // The files of a container are hard to reach, so its output has the logs too.
+    let (passing_on, log_end) = oneshot::channel();
+    let errors = if plan.is_exposed {
+        let (lines, errors) = std::io::pipe()?;
+        let prefix = if plan.members.len() > 1 { format!("{}: ", member.name) } else { String::new() };
+        std::thread::Builder::new().name("log".to_owned()).spawn(move || {
+            pass_on(lines, log, &prefix);
+            drop(passing_on);
+        })?;
+        Stdio::from(errors)
+    } else {
+        Stdio::from(log)
+    };
+
     let program = std::env::current_exe().context("cannot find the path of this program")?;
     let child = Command::new(program)
         .arg("serve")
@@ -90,19 +116,30 @@ fn spawn(member: &Planned) -> anyhow::Result<Child> {
         .arg(std::process::id().to_string())
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        .stderr(log)
+        .stderr(errors)
         .process_group(0)
         .kill_on_drop(true)
         .spawn()?;
-    Ok(child)
+    Ok(Running { child, log_end })
+}
+
+/// Writes each line to the member's log, and behind `prefix` to standard error.
+fn pass_on(lines: PipeReader, mut log: File, prefix: &str) {
+    for line in BufReader::new(lines).split(b'\n').map_while(Result::ok) {
+        // A full disk or a closed output must not stop the other copy.
+        let _ = log.write_all(&[&line[..], b"\n"].concat());
+        let _ = std::io::stderr().write_all(&[prefix.as_bytes(), &line, b"\n"].concat());
+    }
 }
 
 /// Waits for a member's end and reports it; signals it when its end is wished for.
-async fn keep(place: usize, mut child: Child, mut target: watch::Receiver<Target>, events: mpsc::Sender<Event>) {
+async fn keep(place: usize, process: Running, mut target: watch::Receiver<Target>, events: mpsc::Sender<Event>) {
+    let Running { mut child, log_end } = process;
     loop {
         tokio::select! {
             status = child.wait() => {
                 let how = status.map_or_else(|error| format!("cannot be observed ({error})"), describe);
+                let _ = tokio::time::timeout(LAST_LINES, log_end).await;
                 // Nobody listens any more only when dev itself is ending.
                 let _ = events.send(Event::Ended(place, how)).await;
                 return;

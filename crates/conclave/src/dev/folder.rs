@@ -18,9 +18,9 @@ impl Folder {
     /// Opens the folder, making it if needed. `fresh` removes what earlier runs left in it.
     pub(super) fn open(path: &Path, fresh: bool) -> anyhow::Result<Folder> {
         let shown = path.display();
-        fs::create_dir_all(path).with_context(|| format!("cannot create data folder {shown}"))?;
+        fs::create_dir_all(path).map_err(|error| explained(&error, "cannot create", path))?;
         check_nothing_foreign(path)?;
-        let lock = File::create(path.join(LOCK)).with_context(|| format!("cannot write to data folder {shown}"))?;
+        let lock = File::create(path.join(LOCK)).map_err(|error| explained(&error, "cannot write to", path))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -35,6 +35,16 @@ impl Folder {
         }
         Ok(Folder { path: path.to_owned(), _lock: lock })
     }
+}
+
+/// The error of an `action` on the data folder. A denial gets its remedy.
+fn explained(error: &std::io::Error, action: &str, path: &Path) -> anyhow::Error {
+    let failed = format!("{action} data folder {}: {error}", path.display());
+    if error.kind() != std::io::ErrorKind::PermissionDenied {
+        return anyhow::anyhow!(failed);
+    }
+    let user = rustix::process::geteuid().as_raw();
+    anyhow::anyhow!("{failed}. Give it to user {user} with `chown -R {user}`, or use another folder with --data")
 }
 
 /// Whether `dev` makes things of this name: `m1`, `m1.toml`, `m1.log`, the lock, the credentials.

@@ -160,7 +160,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<()> {
         Some(Ok(())) => {
             monitor.open(&plan, &scene, console_address(&plan).await.as_deref());
             tokio::select! {
-                () = watch(&monitor, &mut scene, &mut happening) => {}
+                () = watch(&monitor, &plan, &mut scene, &mut happening) => anyhow::bail!("all members have ended"),
                 () = interrupts.next() => {}
             }
         }
@@ -216,8 +216,8 @@ async fn start(scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) 
     Ok(())
 }
 
-/// Shows what happens, for ever.
-async fn watch(monitor: &Monitor, scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) {
+/// Shows what happens. With `--host`, it returns when no member runs, so that the container's restart policy can act.
+async fn watch(monitor: &Monitor, plan: &Plan, scene: &mut ClusterState, happening: &mut mpsc::Receiver<Event>) {
     while let Some(event) = happening.recv().await {
         let lines = match event {
             Event::Standing(place, report) => scene.stands(place, *report),
@@ -226,6 +226,9 @@ async fn watch(monitor: &Monitor, scene: &mut ClusterState, happening: &mut mpsc
         };
         for line in lines {
             monitor.say(&line.painted(monitor.style));
+        }
+        if plan.is_exposed && scene.have_all_ended() {
+            return;
         }
     }
 }

@@ -96,6 +96,11 @@ impl ClusterState {
         })
     }
 
+    /// Whether no member runs any more.
+    pub(super) fn have_all_ended(&self) -> bool {
+        self.members.iter().all(|player| player.ended)
+    }
+
     /// A member told its standing. Returns what is new and worth telling.
     pub(super) fn stands(&mut self, place: usize, report: Report) -> Vec<Line> {
         let player = &mut self.members[place];

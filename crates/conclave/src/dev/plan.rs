@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use plumbing::address::port_part;
-use settings::Addresses;
+use settings::{Addresses, LEAST_MEMORY_BYTES, MIB};
 
 use super::MEMBERS;
 use super::exposure::{self, CREDENTIALS, Exposure};
@@ -35,7 +35,8 @@ pub(super) struct Plan {
     /// What is not as somebody would expect, in sentences.
     pub(super) notices: Vec<String>,
     settings: BTreeMap<String, String>,
-    is_exposed: bool,
+    /// Whether `--host` is set.
+    pub(super) is_exposed: bool,
     /// Held as long as the ensemble runs: see [`reserve`].
     _reserved: Vec<OwnedFd>,
 }
@@ -87,6 +88,11 @@ impl Plan {
 
         for (key, value) in exposure.iter().flat_map(Exposure::settings) {
             settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        }
+        if exposure.is_some()
+            && let Some(bytes) = admin::container::memory_limit().and_then(|limit| memory_share(limit, count))
+        {
+            settings.entry("limits.memory_bytes".to_owned()).or_insert_with(|| format!("{}MiB", bytes / MIB));
         }
         let name = || before.map_or_else(fresh_name, |before| before.ensemble);
         settings.entry("ensemble".to_owned()).or_insert_with(name);
@@ -174,6 +180,11 @@ impl Planned {
             self.addresses.insert(port.name, listed);
         }
     }
+}
+
+/// The `limits.memory_bytes` of each member of a container that has this `limit`. `None`: the key cannot be that small.
+pub(super) fn memory_share(limit: u64, members: usize) -> Option<u64> {
+    (limit >= LEAST_MEMORY_BYTES).then(|| (limit / members as u64).max(LEAST_MEMORY_BYTES))
 }
 
 fn address_lines(addresses: &Addresses) -> String {

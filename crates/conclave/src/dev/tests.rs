@@ -324,3 +324,9 @@ fn a_credentials_file_of_the_user_is_not_deleted() {
     assert!(Folder::open(temporary.path(), true).is_err());
     assert!(file.exists());
 }
+
+#[test]
+fn the_members_of_a_container_share_its_memory() {
+    let share = |mebibytes: u64, members| super::plan::memory_share(mebibytes << 20, members).map(|bytes| bytes >> 20);
+    assert_eq!([share(256, 1), share(3072, 3), share(512, 3), share(128, 1)], [Some(256), Some(1024), Some(256), None]);
+}

@@ -2,6 +2,7 @@
 //! private copy of the system and a private network, so the machine stays as it is, and no process outlives the command.
 
 mod cluster;
+mod engines;
 mod installed;
 
 use std::path::{Path, PathBuf};
@@ -52,7 +53,7 @@ pub(super) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     let release = root.join(RELEASE);
     ensure!(release.join(CHECKSUMS).exists(), "there is no package yet: run `cargo xtask package release`, or `deb`");
-    require_packages(&["skopeo", "systemd", "umoci"])?;
+    require_packages(&["docker-compose", "docker.io", "podman", "skopeo", "systemd", "umoci"])?;
     must_succeed(Command::new("sha256sum").args(["--check", "--strict", CHECKSUMS]).current_dir(&release))?;
     if release.join(CHART).exists() {
         chart(root, &release.join(CHART))?;
@@ -201,6 +202,7 @@ fn try_image(root: &Path, file: &Path, architecture: Architecture) -> anyhow::Re
     if architecture != Architecture::NATIVE {
         return cluster::of_program(&files.join("usr/local/bin/conclave"), architecture, &example);
     }
+    engines::run(root)?;
     let bundle: Value = serde_json::from_str(&read("bundle/config.json")?)?;
     let process = &bundle["process"];
     let words = |key: &str| process[key].as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>();

@@ -107,7 +107,7 @@ impl ClientInfo {
         let named = request.cluster_id.as_deref().unwrap_or_default();
         let broker = broker_of(request);
         let host = self.address;
-        warn!(broker, %host, "broker refused: its cluster ID is {named}, not {own}");
+        warn!(broker, %host, "broker refused: its cluster ID is {named}, not {own}. Format its folders with {own}, or set kafka.cluster_id on new members");
     }
 
     /// Remembers that this connection is one of a registered broker.

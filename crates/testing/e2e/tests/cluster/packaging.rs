@@ -6,7 +6,7 @@ use std::process::Command;
 
 use conclave_e2e::clients::etcdctl;
 use conclave_e2e::ensemble::Ensemble;
-use conclave_e2e::process::{Process, run};
+use conclave_e2e::process::{Process, run, send};
 use conclave_e2e::{admin, binary, free_addresses};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -195,6 +195,13 @@ fn the_variables_of_the_compose_file_start_a_member_whose_admin_routes_need_a_se
     assert!(second.errors.contains("have no login") && second.errors.contains("already in use"), "{second:?}");
     dev.signal(Signal::TERM).unwrap();
     assert!(dev.ended().unwrap().0.success());
+
+    // A restart policy acts only if the container ends with its member.
+    let mut dev = Process::start("the container", &mut container(&["container", "--parent", &parent], "dev")).unwrap();
+    dev.wait_for_line("the welcome", |line| line.ends_with("Ctrl-C stops all members.")).unwrap();
+    let status: Value = serde_json::from_str(&admin::get(&format!("{HOST}:7281"), "/status").unwrap().1).unwrap();
+    send(status["pid"].as_u64().unwrap().try_into().unwrap(), Signal::KILL).unwrap();
+    assert_eq!(dev.ended().unwrap().0.code(), Some(1));
 }
 
 /// One member of the example has no quorum, and does not listen on 127.0.0.1.
