@@ -14,6 +14,7 @@ use super::MEMBERS;
 use super::exposure::{self, CREDENTIALS, Exposure};
 use super::folder::Folder;
 use crate::config::{self, ADMIN, Configuration, PEER, Port, ports};
+use crate::protocols::FRONT_ENDS;
 
 /// The options that shape a plan.
 #[derive(Default)]
@@ -93,6 +94,11 @@ impl Plan {
             && let Some(bytes) = admin::container::memory_limit().and_then(|limit| memory_share(limit, count))
         {
             settings.entry("limits.memory_bytes".to_owned()).or_insert_with(|| format!("{}MiB", bytes / MIB));
+        }
+        let usual = Configuration::default();
+        let served = FRONT_ENDS.iter().filter(|one| protocols.as_ref().is_none_or(|names| names.contains(&one.name)));
+        for &(key, value) in served.flat_map(|&front_end| usual.protocols.of(front_end).test_cluster_keys()) {
+            settings.entry(key.to_owned()).or_insert_with(|| value.to_owned());
         }
         let name = || before.map_or_else(fresh_name, |before| before.ensemble);
         settings.entry("ensemble".to_owned()).or_insert_with(name);

@@ -32,6 +32,11 @@ pub trait Values: Any + Send + Sync {
         Vec::new()
     }
 
+    /// The keys that `conclave dev` sets, with their values. They suit only a cluster whose data may be thrown away.
+    fn test_cluster_keys(&self) -> &'static [(&'static str, &'static str)] {
+        &[]
+    }
+
     /// The number of threads that serve connections. `None` is one for each processor, up to `limits.threads`.
     fn threads(&self) -> Option<usize> {
         None

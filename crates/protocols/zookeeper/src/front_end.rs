@@ -116,6 +116,11 @@ impl Values for ZooKeeperSettings {
         ]
     }
 
+    /// A test cluster is often made anew while its clients run.
+    fn test_cluster_keys(&self) -> &'static [(&'static str, &'static str)] {
+        &[("zookeeper.expire_newer_sessions", "true")]
+    }
+
     fn awaits_import(&self) -> bool {
         self.awaits_import
     }

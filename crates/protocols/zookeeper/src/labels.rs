@@ -5,6 +5,9 @@ frontend::labels! {
         KERBEROS_LOGINS = "kerberos_logins": "members that refused a Kerberos ticket because of keys, clocks or a replay", "因密钥、时钟或重放问题拒绝了 Kerberos 票据的成员";
             advice: "Compare the keytab with the KDC, and synchronize the clocks. The member's log names the clients.",
                 "请核对 keytab 与 KDC，并同步时钟。成员的日志列出了这些客户端。";
+        NEWER_CLIENTS = "newer_clients": "members that refuse clients which have seen newer data than the cluster has", "因客户端见过比集群更新的数据而拒绝它们的成员";
+            advice: "If the cluster has lost its data, restore a backup. If it is new on purpose, restart the clients.",
+                "如果集群丢失了数据，请恢复备份。如果是有意新建的集群，请重启这些客户端。";
         REACHED_QUOTAS = "reached_quotas": "subtrees that have reached their quota", "已达到配额的子树";
             advice: "Delete nodes, or raise the quota with setquota; /view/zookeeper/resources/quotas lists the subtrees.",
                 "请删除节点，或用 setquota 提高配额；/view/zookeeper/resources/quotas 列出了这些子树。";

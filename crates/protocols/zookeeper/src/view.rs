@@ -32,6 +32,7 @@ impl ProtocolView for ZooKeeperView {
             .problem(REACHED_QUOTAS.warning().with_count(reached_quotas(&view.state)))
             .problem(WATCH_MEMORY.warning().with_count(near_limit as u64).local())
             .problem(self.0.kerberos.problem(std::time::Instant::now()))
+            .problem(self.0.newer_clients.problem(std::time::Instant::now()))
     }
 
     fn metrics(&self, page: &mut MetricsPage) {

@@ -1,11 +1,12 @@
 //! The first bytes of a connection: a word for people, or the request for a session.
 
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
+use frontend::view::Problem;
 use node::{Failure, Handle, Mailbox, Meter, Operation, StreamId};
 use state::LeaseId;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -15,6 +16,7 @@ use super::shared::Shared;
 use super::words;
 use crate::command::{AttachedSession, Command, CommandReply, SessionBinding};
 use crate::error::Code;
+use crate::labels::NEWER_CLIENTS;
 use crate::prepare::PROTOCOL;
 use crate::tables;
 use crate::wire::{ConnectRequest, ConnectResponse, Frames, Reader, write_connect};
@@ -24,6 +26,29 @@ const FIRST_REQUEST_BYTES_MAX: usize = 64 * 1024;
 
 /// The part of the member's memory that allows one session. Sessions pass the quota and outlast their connections.
 pub(crate) const MEMORY_BYTES_PER_SESSION: u64 = 8 * 1024;
+
+/// How long `status` reports a refused client. Clients try again within seconds.
+const PROBLEM_DURATION: Duration = Duration::from_secs(60);
+
+/// The last client that was refused because it has seen a newer zxid than the cluster has.
+#[derive(Default)]
+pub(crate) struct NewerClients(Mutex<Option<(Instant, IpAddr)>>);
+
+impl NewerClients {
+    fn note(&self, now: Instant, client: IpAddr) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((now, client));
+    }
+
+    pub(crate) fn problem(&self, now: Instant) -> Problem {
+        let mut problem = NEWER_CLIENTS.warning().local();
+        if let Some((at, client)) = *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+            && now < at + PROBLEM_DURATION
+        {
+            problem.add(|| client.to_string());
+        }
+        problem
+    }
+}
 
 /// What a connection turns out to be.
 pub(super) enum FirstRequest {
@@ -111,8 +136,23 @@ pub(super) async fn establish(
     if shared.is_read_only() {
         return establish_read_only(shared, meter, &request, out);
     }
-    if !catch_up(shared, request.last_zxid_seen).await || (request.session == 0 && !has_room_for_session(shared, meter))
-    {
+    if is_from_other_history(shared, request.last_zxid_seen).await? {
+        // A cluster that was emptied by mistake must not give out locks that other clients still hold.
+        if !shared.options.expire_newer_sessions {
+            let zxid = request.last_zxid_seen;
+            let newest = shared.handle.view().revision();
+            info!(
+                "client refused: its last zxid {zxid:#x} is newer than {newest:#x}. After a migration, restart the client"
+            );
+            shared.newer_clients.note(Instant::now(), meter.address.ip());
+            return None;
+        }
+        if request.session != 0 {
+            write_connect(out, &ConnectResponse::default(), request.read_only.is_some());
+            return None;
+        }
+    }
+    if request.session == 0 && !has_room_for_session(shared, meter) {
         return None;
     }
     let stream = Stream::new(shared, meter);
@@ -220,25 +260,18 @@ async fn ask(
     Ok(CommandReply::decode(&reply.bytes).expect("the leader answers with a decision"))
 }
 
-/// Makes sure that this member is not behind what the client saw elsewhere. Where the real server refuses at once,
-/// a member here first asks the leader how far it must be; only a client from another world is ahead of that.
-async fn catch_up(shared: &Shared, zxid: i64) -> bool {
+/// Whether the client has seen a newer zxid than the whole cluster has. A member that is only behind catches up, where the real
+/// server refuses at once. `None`: the leader cannot be asked.
+async fn is_from_other_history(shared: &Shared, zxid: i64) -> Option<bool> {
     let is_behind = |revision: u64| i64::try_from(revision).is_ok_and(|revision| revision < zxid);
     if !is_behind(shared.handle.view().revision()) {
-        return true;
+        return Some(false);
     }
     match shared.handle.barrier().await {
-        Ok(view) if is_behind(view.revision()) => {
-            info!(
-                "client refused: its last zxid {zxid:#x} is newer than {:#x}. After a migration, restart the client",
-                view.revision()
-            );
-            false
-        }
-        Ok(_) => true,
+        Ok(view) => Some(is_behind(view.revision())),
         Err(failure) => {
             info!(%failure, "client refused: this member cannot check its last zxid {zxid:#x}");
-            false
+            None
         }
     }
 }

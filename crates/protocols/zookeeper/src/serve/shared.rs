@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
 use super::gssapi::KerberosLogins;
+use super::handshake::NewerClients;
 use super::memory::AllRequests;
 use super::watch_memory::WatchMemory;
 use crate::auth;
@@ -42,6 +43,7 @@ pub(crate) struct Shared {
     pub(super) secure_port: AtomicI64,
     pub(super) started: Instant,
     pub(crate) counters: Counters,
+    pub(crate) newer_clients: NewerClients,
     /// Whether there is no leader for longer than an election takes.
     pub(super) leaderless: watch::Sender<bool>,
     /// Whether there is no leader, and clients that allow it are served nevertheless.
@@ -183,6 +185,7 @@ impl Shared {
             secure_port: AtomicI64::new(-1),
             started: Instant::now(),
             counters: Counters::default(),
+            newer_clients: NewerClients::default(),
             leaderless: watch::Sender::new(false),
             read_only: watch::Sender::new(false),
             closing: watch::Sender::new(()),

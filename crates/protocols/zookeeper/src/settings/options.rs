@@ -92,6 +92,8 @@ settings::section! {
         words: BTreeSet<String> = BTreeSet::from([crate::serve::AUTO.to_owned()]) => Words(&WORD_CHOICES);
         /// Linearizable reads, as if a `sync` preceded each read.
         linearizable_reads: bool = false => Flag;
+        /// Clients that have seen a newer zxid than the cluster has get "session expired", and are not refused. Only for tests.
+        expire_newer_sessions: bool = false => Flag;
         /// Clients may change the membership (`reconfigEnabled`). The ACL of `/zookeeper/config` applies: by default only `super` may.
         reconfig: bool = false => Flag;
         /// Client addresses in `/zookeeper/config`: `none`, `members`, or a list `1=host:port,2=host:port`.

@@ -175,6 +175,20 @@ async fn a_client_from_another_world_is_refused() {
     let mut raw = member.raw().await;
     raw.send_frame(&connect_request(1 << 40, 4000, 0, [0; 16])).await;
     assert_eq!(raw.frame().await, None);
+    assert_eq!(member.view.summary().count("newer_clients"), 1);
+}
+
+#[tokio::test]
+async fn a_test_cluster_expires_the_session_of_a_client_from_another_world() {
+    let member = Member::start(ZooKeeperOptions { expire_newer_sessions: true, ..patient_options() }).await;
+    // The response has the version, and then the timeout. That is 0 for an expired session.
+    for (session, is_expired) in [(7, true), (0, false)] {
+        let mut raw = member.raw().await;
+        raw.send_frame(&connect_request(1 << 40, 4000, session, [0; 16])).await;
+        let response = raw.frame().await.unwrap();
+        assert_eq!(response[4..8] == [0; 4], is_expired, "{response:?}");
+    }
+    assert_eq!(member.view.summary().count("newer_clients"), 0);
 }
 
 #[tokio::test]
