@@ -30,6 +30,9 @@ pub struct Limits {
     /// The longest time for which a hold keeps a silent client's instances. Here 0 turns holds off.
     #[prost(uint64, tag = "4")]
     pub hold_milliseconds: u64,
+    /// The time for which an override outlasts the last instance at its address. `None`: the time that it was set with.
+    #[prost(uint64, optional, tag = "5")]
+    pub override_milliseconds: Option<u64>,
 }
 
 /// A change of the registry. Each of the structs converts into it.

@@ -104,10 +104,17 @@ fn explain_instance(state: &State, name: &ServiceName, address: &str) -> Result<
     explanation.answer.extend(published.take(EXPLAINED_RECORDS).map(|listed| publication(&listed)));
     for listed in merged.iter().take(EXPLAINED_RECORDS) {
         let values = tables::get::<Override>(state, OVERRIDES, &address_key(name, &listed.instance.address));
-        explanation.answer.extend(values.map(|values| format!("An operator's override sets {}.", values.describe())));
+        explanation.answer.extend(values.as_ref().map(ruling));
     }
     explanation.answer.extend(protection(state, name));
     Ok(explanation)
+}
+
+/// Names the keys of the metadata. Their values may hold secrets.
+fn ruling(values: &Override) -> String {
+    let keys: Vec<&str> = values.metadata.keys().take(EXPLAINED_RECORDS).map(String::as_str).collect();
+    let keys = if keys.is_empty() { String::new() } else { format!(" ({})", keys.join(", ")) };
+    format!("An operator's override sets {}{keys}. It wins over each registration at this address.", values.describe())
 }
 
 fn condition(listed: &Listed) -> &'static str {

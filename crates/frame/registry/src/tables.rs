@@ -110,9 +110,17 @@ pub(crate) struct Override {
     pub(crate) weight: Option<f64>,
     #[prost(btree_map = "string, string", tag = "3")]
     pub(crate) metadata: Metadata,
+    /// The time for which it outlasts its last instance, if that is not the usual one. The end of a lease knows no settings.
+    #[prost(uint64, optional, tag = "4")]
+    pub(crate) grace_milliseconds: Option<u64>,
 }
 
 impl Override {
+    /// Whether it changes nothing.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.enabled.is_none() && self.weight.is_none() && self.metadata.is_empty()
+    }
+
     pub(crate) fn apply(self, instance: &mut Instance) {
         instance.enabled = self.enabled.unwrap_or(instance.enabled);
         instance.weight = self.weight.unwrap_or(instance.weight);

@@ -100,6 +100,7 @@ impl Settings {
             service_instances: self.instances_per_application,
             hold_milliseconds: u64::try_from(self.hold_time.as_millis()).unwrap_or(u64::MAX),
             session_instances: 0,
+            override_milliseconds: None,
         }
     }
 }

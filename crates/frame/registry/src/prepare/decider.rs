@@ -9,9 +9,9 @@ use state::{LeaseId, State, TableId, Transaction};
 use crate::command::Limits;
 use crate::eureka::rows::{REVISION, any_revision};
 use crate::reply::{Outcome, Refusal};
-use crate::tables::{DECISIONS, OVERRIDES, PROTOCOL, RECENT};
+use crate::tables::{self, DECISIONS, OVERRIDES, Override, PROTOCOL, RECENT};
 
-/// The time for which an empty service and the override of a removed instance stay.
+/// The time for which an empty service stays, and by default the override of a removed instance.
 pub(crate) const GRACE_MILLISECONDS: u64 = 60_000;
 
 /// The time for which overrides stay after a hold. The instances may still live behind their failed path.
@@ -115,8 +115,13 @@ impl<'a, 'state> Decider<'a, 'state> {
             return LeaseId::NONE;
         }
         let running = self.state().get(table, key).map(state::Row::lease).filter(|lease| *lease != LeaseId::NONE);
-        if running.is_none() && self.ends_held && table == OVERRIDES {
-            return self.grant_new(HELD_GRACE_MILLISECONDS);
+        if running.is_none() && table == OVERRIDES {
+            let stored = || tables::get::<Override>(self.state(), OVERRIDES, key)?.grace_milliseconds;
+            let stated = self.limits.override_milliseconds.or_else(stored).unwrap_or(GRACE_MILLISECONDS);
+            let grace = if self.ends_held { stated.max(HELD_GRACE_MILLISECONDS) } else { stated };
+            if grace != GRACE_MILLISECONDS {
+                return self.grant_new(grace);
+            }
         }
         running.or(self.grace).unwrap_or_else(|| {
             let lease = self.grant_new(GRACE_MILLISECONDS);

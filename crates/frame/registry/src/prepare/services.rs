@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use state::LeaseId;
 
-use super::{Decider, Reason, check_weight, exceeds};
+use super::{Decider, GRACE_MILLISECONDS, Reason, check_weight, exceeds};
 use crate::command::{CreateService, DeleteService, SetCluster, SetOverride, UpdateService};
 use crate::explain::{instance_subject, service_subject};
 use crate::model::{Address, Service, ServiceName};
@@ -144,11 +144,15 @@ impl Decider<'_, '_> {
         client: &str,
     ) -> Result<(), Refusal> {
         let key = address_key(service, address);
-        let is_changed = if *values == Override::default() {
+        let is_changed = if values.is_empty() {
             self.transaction.delete(OVERRIDES, &key)
         } else {
             let lease = self.lease_for(OVERRIDES, &key, count_publications(self.state(), &key) > 0);
-            self.put(OVERRIDES, &key, values, lease)?
+            let grace_milliseconds = match self.limits().override_milliseconds {
+                Some(GRACE_MILLISECONDS) => None,
+                stated => stated.or(values.grace_milliseconds),
+            };
+            self.put(OVERRIDES, &key, &Override { grace_milliseconds, ..values.clone() }, lease)?
         };
         if is_changed {
             self.mark_all(&key);

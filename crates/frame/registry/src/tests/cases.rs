@@ -191,6 +191,28 @@ fn the_metadata_of_an_override_are_merged_over_those_of_the_registration() {
     ensemble.ask(SetOverride { remove_keys: vec!["version".to_owned()], ..both }).unwrap();
     let listed = instance(&ensemble.state, &name("a"), &address(1)).unwrap();
     assert_eq!(listed.instance.metadata, pairs(&[("zone", "b"), ("version", "1")]));
+    assert!(ensemble.why(FIRST).contains("metadata keys: 1 (zone)"));
+}
+
+#[test]
+fn an_override_outlasts_its_instance_for_the_stated_time() {
+    for is_deregistered in [true, false] {
+        let mut ensemble = Ensemble::new();
+        ensemble.ask(register("a", 1, BEATS)).unwrap();
+        // A deregistration has the present setting. An expiry has none, so it takes that of the override.
+        ensemble.limits.override_milliseconds = Some(if is_deregistered { 60_000 } else { 5000 });
+        ensemble.ask(disable("a", 1)).unwrap();
+        ensemble.limits.override_milliseconds = Some(5000);
+        if is_deregistered {
+            ensemble.ask(crate::Deregister { service: name("a"), address: address(1), ..Default::default() }).unwrap();
+        } else {
+            assert_eq!([15_000, 25_000].map(|ttl| ensemble.expire_after(ttl)), [1, 1]);
+        }
+
+        assert_eq!(ensemble.expire_after(5000), 1);
+        ensemble.ask(register("a", 1, BEATS)).unwrap();
+        assert!(instance(&ensemble.state, &name("a"), &address(1)).unwrap().instance.enabled);
+    }
 }
 
 #[test]
@@ -259,7 +281,8 @@ fn a_large_session_ends_in_steps_and_takes_no_instance_meanwhile() {
 fn limits_refuse_only_growth() {
     let mut ensemble = Ensemble::new();
     ensemble.ask(publish("a", 1, &[1, 2, 3])).unwrap();
-    ensemble.limits = Limits { services: 1, service_instances: 2, session_instances: 2, hold_milliseconds: 1 };
+    ensemble.limits =
+        Limits { services: 1, service_instances: 2, session_instances: 2, hold_milliseconds: 1, ..Limits::default() };
     assert_eq!(ensemble.ask(register("b", 1, None)), Err(Refusal::TooManyServices { limit: 1 }));
     assert_eq!(ensemble.ask(publish("a", 2, &[4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));
     assert_eq!(ensemble.ask(publish("a", 1, &[1, 2, 3, 4])), Err(Refusal::TooManyServiceInstances { limit: 2 }));

@@ -83,7 +83,7 @@ proptest! {
         hold_milliseconds in 0..2_u64,
     ) {
         let mut ensemble = Ensemble::new();
-        ensemble.limits = Limits { services: 2, service_instances: 4, session_instances: 3, hold_milliseconds };
+        ensemble.limits = Limits { services: 2, service_instances: 4, session_instances: 3, hold_milliseconds, ..Limits::default() };
         ensemble.budget = if in_steps { 1 } else { u64::MAX };
         let lease_at = |state: &State, place: usize| state.leases().nth(place).map(|(id, _)| id);
         let read = |state: &State| (version(state, &name("a")), publications(state, &name("a")));

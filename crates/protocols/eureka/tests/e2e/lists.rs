@@ -59,7 +59,7 @@ pub(crate) async fn publish(member: &Member, name: &str, count: u32) {
         services: 1000,
         service_instances: 100_000,
         session_instances: 100_000,
-        hold_milliseconds: 0,
+        ..registry::Limits::default()
     };
     within(registry::submit(&member.handle(), StreamId::NONE, limits, publish)).await.unwrap();
 }

@@ -24,6 +24,8 @@ settings::section! {
         session_timeout: Duration = seconds(40) => Time(seconds(1), seconds(3600));
         /// Longest time for which the instances of silent clients stay listed while most clients are silent. 0s turns this off.
         hold_time: Duration = seconds(300) => Time(seconds(0), seconds(86_400));
+        /// Time for which an operator's weight, metadata and `enabled` outlast their instance. Nacos: `nacos.naming.clean.expired-metadata.expired-time`.
+        metadata_expiry: Duration = seconds(60) => Time(seconds(0), seconds(86_400));
         /// Maximum number of subscriptions of one gRPC connection.
         subscriptions as "subscriptions_per_connection": usize = 100_000 => Count(1, 1_000_000);
         /// Maximum number of subscriptions of one connection to one service. They differ in their lists of clusters.
@@ -57,6 +59,7 @@ impl NamingSettings {
             service_instances: self.instances_per_service,
             hold_milliseconds: u64::try_from(self.hold_time.as_millis()).unwrap_or(u64::MAX),
             session_instances: self.instances_per_connection,
+            override_milliseconds: u64::try_from(self.metadata_expiry.as_millis()).ok(),
         }
     }
 }
