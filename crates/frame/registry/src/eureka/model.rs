@@ -216,6 +216,9 @@ pub struct Standing {
     /// Whether a client of this cluster has cancelled it. Only a removed instance has it.
     #[prost(bool, tag = "10")]
     pub is_cancelled: bool,
+    /// Whether it has ended the hold of a silent instance of its application. It can do that only once.
+    #[prost(bool, tag = "11")]
+    pub has_replaced: bool,
 }
 
 impl Standing {

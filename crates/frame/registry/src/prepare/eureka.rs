@@ -33,12 +33,12 @@ const REPLICA_SECONDS: (u32, u32) = (90, 30);
 const CANCELLED_MILLISECONDS: u64 = 60_000;
 
 /// An instance of Eureka as its row holds it.
-struct Stored {
-    key: Vec<u8>,
-    lease: LeaseId,
-    registration: Registration,
-    standing: Standing,
-    client: String,
+pub(super) struct Stored {
+    pub(super) key: Vec<u8>,
+    pub(super) lease: LeaseId,
+    pub(super) registration: Registration,
+    pub(super) standing: Standing,
+    pub(super) client: String,
 }
 
 /// The status after a registration, and the reason if it is not the one that the client sent.
@@ -62,7 +62,7 @@ fn key_of_target(target: &Target) -> Vec<u8> {
 }
 
 impl Decider<'_, '_> {
-    fn stored(&self, key: &[u8]) -> Option<Stored> {
+    pub(super) fn stored(&self, key: &[u8]) -> Option<Stored> {
         let row = self.state().get(INSTANCES, key)?;
         let Publication { registration, standing, client, .. } = decode(row);
         Some(Stored { key: key.to_vec(), lease: row.lease(), registration: registration?, standing: standing?, client })
@@ -173,6 +173,9 @@ impl Decider<'_, '_> {
         let in_service = count_publications(self.state(), &service.key());
         let lease = old.as_ref().map_or_else(|| self.state().unused_lease(self.random()), |old| old.lease);
         self.start_lease(lease, &registration, is_replica);
+        if status == Status::Up && before.is_none_or(|before| before.up_milliseconds == 0) {
+            standing.has_replaced = self.replace_held(&scope, &registration.application);
+        }
         let at = address_key(&service, &address);
         let (kept, moved) = match old {
             Some(old) if split_instance_key(&old.key).0 == at => (Some(old.key), None),
@@ -203,7 +206,7 @@ impl Decider<'_, '_> {
         self.check_service_size(&service.key(), in_service, true)
     }
 
-    fn now(&self) -> u64 {
+    pub(super) fn now(&self) -> u64 {
         self.transaction.time_milliseconds()
     }
 

@@ -41,7 +41,7 @@ impl Decider<'_, '_> {
     }
 
     /// Moves a client to a stage.
-    fn enter(&mut self, lease: LeaseId, presence: Presence, stage: Stage) {
+    pub(super) fn enter(&mut self, lease: LeaseId, presence: Presence, stage: Stage) {
         let clients = presence.clients();
         let new = Presence { stage: stage.into(), ..presence };
         if Presence::of(self.state(), clients, lease) != Some(new) {
@@ -103,7 +103,8 @@ impl Decider<'_, '_> {
     /// The time of a client is over. Says whether a hold keeps it.
     pub(super) fn hold(&mut self, lease: LeaseId, presence: Presence) -> bool {
         let clients = presence.clients();
-        if presence.stage() != Stage::Late || !self.suspect_path(clients) {
+        let is_suspected = presence.stage() == Stage::Late && self.suspect_path(clients);
+        if !is_suspected || (clients == Clients::Renewals && self.take_successor(lease, presence.ttl_milliseconds)) {
             self.enter(lease, presence, Stage::Leaving);
             return false;
         }

@@ -14,6 +14,7 @@ mod holds;
 mod instances;
 mod recent;
 mod services;
+mod successors;
 
 use std::sync::Arc;
 

@@ -25,6 +25,7 @@ struct Fleet {
 impl Fleet {
     fn new(clients: Clients) -> Fleet {
         let mut fleet = Fleet { ensemble: Ensemble::new(), clients, touched: BTreeMap::new() };
+        fleet.ensemble.now = 120_000;
         // They register before an upgrade, and gain their protection by a sign of life.
         ALL.for_each(|port| fleet.register(port));
         fleet.ensemble.limits.hold_milliseconds = HOLD_SECONDS * 1000;
@@ -139,6 +140,26 @@ fn a_failed_path_is_reported_within_12_seconds() {
 #[test]
 fn a_third_of_the_clients_is_held_only_for_eureka() {
     assert_eq!(Clients::ALL.map(|clients| Fleet::new(clients).pass(100, 8..21)), [20, 13, 13]);
+}
+
+#[test]
+fn each_new_instance_of_eureka_replaces_one_silent_instance_of_its_application() {
+    // The successors come at once, while the dead ones are late, or when they are held.
+    for delay in [0, 50, 200] {
+        let mut fleet = Fleet::new(Clients::Renewals);
+        (1..8).for_each(|port| fleet.renew(port));
+        fleet.pass(delay, 8..21);
+        fleet.ensemble.ask(own("other", "1", 99, Status::Up)).unwrap();
+        fleet.ensemble.ask(own("a", "21", 21, Status::Starting)).unwrap();
+        for port in [21, 22, 23, 23, 8] {
+            fleet.register(port);
+        }
+        assert_eq!(fleet.pass(100, 8..24), 20, "three of the seven have left after {delay} s");
+
+        (24..28).for_each(|port| fleet.register(port));
+        assert_eq!(fleet.pass(1, 8..28), 20);
+        assert_eq!(fleet.ensemble.ports("a").iter().min(), Some(&8));
+    }
 }
 
 #[test]
