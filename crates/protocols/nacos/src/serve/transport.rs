@@ -47,7 +47,7 @@ impl Transport {
         }
         let path = request.uri().path();
         let below = self.shared.settings.http.below(path);
-        if below == Some("") {
+        if matches!(below, Some("" | "/index.html")) {
             return ports::page(&self, request.headers());
         }
         let is_probe = path.ends_with("/liveness") || path.ends_with("/readiness");

@@ -101,7 +101,22 @@ async fn http_routes_refuse_a_client_without_a_login_and_a_user_of_another_names
     let app = token("app").await;
     let detail = send(&member, &admin, "GET", "/v1/cs/configs?show=all").await.json();
     let id = &detail["id"];
-    assert_eq!(send(&member, "", "HEAD", "/actuator/health").await.status, 200);
+    for path in [
+        "/index.html",
+        "/actuator/health",
+        "/actuator/health/liveness",
+        "/actuator/health/readiness",
+        "/v1/ns/operator/metrics",
+        "/v1/console/server/state",
+        "/v3/console/health/readiness",
+        "/v3/console/server/state",
+    ] {
+        for method in ["GET", "HEAD"] {
+            let answer = send(&member, "", method, path).await;
+            assert_eq!((answer.status, answer.text().is_empty()), (200, method == "HEAD"), "{method} {path}");
+        }
+    }
+    assert_eq!(send(&member, "", "HEAD", "/v1/cs/configs").await.status, 403);
     let greeting = send(&member, "stale", "GET", "/v1/ns/health/server").await.json();
     assert!(greeting["msg"].as_str().unwrap().contains("healthy! total services: 0, local port:"), "{greeting}");
     assert_refused(&member, "", &LOGGED_IN).await;

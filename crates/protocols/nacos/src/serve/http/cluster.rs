@@ -24,7 +24,6 @@ const ADDRESS_KEY: &str = "nacos";
 pub(super) async fn route(call: &Call) -> Reply {
     match call.route() {
         ("GET", "/actuator/prometheus") => prometheus(call).await,
-        ("GET" | "HEAD", "/actuator/health") => Ok(response::json(&json!({"status": "UP"}))),
         ("GET", "/v1/core/cluster/health" | "/v2/core/cluster/node/self/health") => Ok(data(call, &json!("UP"))),
         (method, path) => match path.split_once("/core/") {
             Some((_, rest)) => administer(call, method, rest).await,

@@ -12,6 +12,10 @@ use crate::auth;
 /// The version of Nacos whose APIs are served. Tools select their calls by it.
 const NACOS_VERSION: &str = "2.5.1";
 
+/// The paths that have the probes `liveness` and `readiness` below them.
+const PROBES: [&str; 5] =
+    ["/actuator/health", "/v1/console/health", "/v2/console/health", "/v3/console/health", "/v3/admin/core/state"];
+
 /// Values of the state that are the same on every member. Quotas and aggregation are off, so their values are 0.
 const FIXED_STATE: [(&str, &str); 18] = [
     ("version", NACOS_VERSION),
@@ -36,21 +40,24 @@ const FIXED_STATE: [(&str, &str); 18] = [
 
 pub(super) async fn route(call: &Call) -> Reply {
     match call.route() {
-        (
-            "GET" | "HEAD",
-            "/v1/console/health/liveness" | "/v2/console/health/liveness" | "/v3/admin/core/state/liveness",
-        ) => Ok(healthy(call)),
-        (
-            "GET" | "HEAD",
-            "/v1/console/health/readiness" | "/v2/console/health/readiness" | "/v3/admin/core/state/readiness",
-        ) => check_readiness(call).await.map(|()| healthy(call)),
+        ("GET", "/actuator/health") => Ok(healthy(call)),
+        ("GET", path) if is_probe(path, "/liveness") => Ok(healthy(call)),
+        ("GET", path) if is_probe(path, "/readiness") => check_readiness(call).await.map(|()| healthy(call)),
         ("GET", "/v1/console/server/state" | "/v3/admin/core/state") => Ok(call.data(&state(call))),
+        ("GET", "/v3/console/server/state") => Ok(response::json(&state(call))),
         (_, "/v1/ns/health/server") => Ok(greeting(call)),
         _ => Ok(response::unknown_path(call)),
     }
 }
 
+fn is_probe(path: &str, kind: &str) -> bool {
+    path.strip_suffix(kind).is_some_and(|start| PROBES.contains(&start))
+}
+
 fn healthy(call: &Call) -> response::Response {
+    if call.path.starts_with("/actuator/") {
+        return response::json(&BTreeMap::from([("status", "UP")]));
+    }
     if call.version == Version::V1 { response::text("OK") } else { response::success("ok") }
 }
 

@@ -20,7 +20,7 @@ mod response;
 use std::sync::Arc;
 
 use axum::body::{Body, HttpBody as _, to_bytes};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
@@ -142,7 +142,7 @@ enum Area {
 }
 
 /// The first prefix that a path has gives its area. [`Area::Console`] refuses the paths that have none.
-const AREAS: [(&str, Area); 20] = [
+const AREAS: [(&str, Area); 21] = [
     ("/v1/ns/health/server", Area::Console),
     ("/v1/ns/", Area::Naming),
     ("/v1/cs/", Area::Config),
@@ -161,6 +161,7 @@ const AREAS: [(&str, Area); 20] = [
     ("/v1/core/", Area::Cluster),
     ("/v2/core/", Area::Cluster),
     ("/v3/admin/core/", Area::Cluster),
+    ("/actuator/health", Area::Console),
     ("/actuator/", Area::Cluster),
     ("/prometheus", Area::Prometheus),
 ];
@@ -184,6 +185,8 @@ pub(crate) async fn serve(
         Some("/v3/") => Version::V3,
         _ => Version::V1,
     };
+    let is_head = method == Method::HEAD;
+    let method = if is_head { Method::GET } else { method };
     let parameters = Parameters::default();
     let mut call = Call { shared, caller, method, path, version, headers, parameters, body: Bytes::new(), account };
     let reply = read_and_route(&mut call, uri.query().unwrap_or_default(), body).await;
@@ -197,7 +200,14 @@ pub(crate) async fn serve(
         }
         refusal.into_response(version)
     });
-    charged(response, &call.account).await
+    if is_head { without_body(response) } else { charged(response, &call.account).await }
+}
+
+/// The response to `HEAD`, from that to `GET`.
+fn without_body(response: Response) -> Response {
+    let (mut head, body) = response.into_parts();
+    head.headers.extend(body.size_hint().exact().map(|bytes| (CONTENT_LENGTH, bytes.into())));
+    Response::from_parts(head, Body::empty())
 }
 
 async fn read_and_route(call: &mut Call, query: &str, body: Body) -> Reply {
