@@ -149,3 +149,22 @@ tests:
       - expr: count by (alertname, kind) (count_over_time(ALERTS{alertstate="firing"}[3h]))
         eval_time: 30m
         exp_samples: []
+  - name: counters that keep rising raise their alerts at the default interval, and one step does not
+    # Real samples never lie exactly on both ends of a range.
+    interval: 1m1ms
+    input_series:
+      - series: 'conclave_late_heartbeats_total{job="conclave", instance="m1"}'
+        values: 0+1x40
+      - series: 'conclave_client_memory_waits_total{job="conclave", instance="m1", protocol="etcd"}'
+        values: 0+1x40
+      - series: 'eureka_unconfirmed_answers_total{job="conclave", instance="m1"}'
+        values: 0+1x40
+      - series: 'conclave_late_heartbeats_total{job="conclave", instance="m2"}'
+        values: 0x5 9x35
+    promql_expr_test:
+      - expr: count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[3h]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="ConclaveLateHeartbeats", instance="m1"}', value: 1 }
+          - { labels: '{alertname="ConclaveClientMemory", instance="m1"}', value: 1 }
+          - { labels: '{alertname="ConclaveEurekaUnconfirmedAnswers", instance="m1"}', value: 1 }

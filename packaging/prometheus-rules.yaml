@@ -74,7 +74,7 @@ groups:
           summary: "No member of {{ $labels.job }} answers"
           action: Start the members, or check the network to them.
       - alert: ConclaveLateHeartbeats
-        expr: increase(conclave_late_heartbeats_total[1m]) > 0
+        expr: increase(conclave_late_heartbeats_total[5m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -109,7 +109,7 @@ groups:
           summary: "{{ $labels.instance }} closes {{ $labels.protocol }} connections at its limit"
           action: Find the client that opens them, or raise LimitNOFILE.
       - alert: ConclaveClientMemory
-        expr: increase(conclave_client_memory_waits_total[1m]) > 0
+        expr: increase(conclave_client_memory_waits_total[5m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
