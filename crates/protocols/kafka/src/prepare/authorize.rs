@@ -61,7 +61,9 @@ fn as_in_java(host: &str) -> String {
 pub(crate) fn address_range(host: &str) -> Option<Network> {
     let (address, prefix) = host.split_once('/')?;
     if address.contains(':') {
-        return Network::parse(host);
+        // A client of IPv4 is known by its plain address, so a range of mapped ones would cover nobody.
+        let is_mapped = address.parse::<std::net::Ipv6Addr>().is_ok_and(|address| address.to_ipv4_mapped().is_some());
+        return if is_mapped { None } else { Network::parse(host) };
     }
 
     // Kafka reads decimal digits here, also after leading zeros.

@@ -116,7 +116,9 @@ fn an_acl_for_a_range_allows_and_denies_its_addresses() {
     assert_eq!(of_release("4.3").add_host_acl("127.0.0.0/8", true), ResponseError::UnsupportedVersion.code());
 
     let mut leader = of_release("4.4");
-    for invalid in ["127.0.0.1/33", "127.0.0/8", "127.0.0.256/8", "+1.0.0.0/8", "::/129", "host/8", "/"] {
+    for invalid in
+        ["127.0.0.1/33", "127.0.0/8", "127.0.0.256/8", "+1.0.0.0/8", "::/129", "::ffff:127.0.0.0/104", "host/8", "/"]
+    {
         assert_eq!(leader.add_host_acl(invalid, true), ResponseError::InvalidRequest.code(), "{invalid}");
     }
     for (host, is_allowed, is_served) in [
