@@ -101,7 +101,10 @@ fn master(state: &State, name: &str, set: &ReplicaSet) -> String {
             format!("it waits for the replica with the newest messages. To end the wait, run {elect}")
         }
         None => {
-            format!("it waits for a replica in sync. Start one of {}", list(set.in_sync.iter().filter_map(described)))
+            let replicas = list(set.in_sync.iter().filter_map(described));
+            format!(
+                "it waits for a replica in sync. Start one of {replicas}. If the set is retired, delete it with `mqadmin cleanBrokerMetadata`"
+            )
         }
     };
     format!("Broker set {name} has no master: {reason}.")

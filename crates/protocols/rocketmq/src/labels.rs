@@ -3,7 +3,8 @@
 frontend::labels! {
     problems {
         SETS_WITHOUT_MASTER = "sets_without_master": "broker sets without a master", "没有 Master 的 Broker 组";
-            advice: "Start a broker that was in sync.", "请启动一个此前处于同步状态的 Broker。";
+            advice: "Start a broker that was in sync. If the set is retired, delete it with mqadmin cleanBrokerMetadata.",
+                "请启动一个此前处于同步状态的 Broker。如果该组已下线，请用 mqadmin cleanBrokerMetadata 删除它。";
         WAITING_SETS = "waiting_sets": "broker sets that wait for their replicas after a move or a restore",
             "迁移或恢复后仍在等待副本的 Broker 组";
             advice: "Take the next step that conclave why shows.", "请执行 conclave why 给出的下一步操作。";

@@ -61,6 +61,7 @@ fn each_change_of_the_master_is_recorded_once_with_its_evidence() {
     ensemble.decide(broker_down("two", vec![]));
     assert_eq!(ensemble.records("b")[1][0], "lost its master in epoch 3");
     assert!(ensemble.why("b").contains("waits for a replica in sync. Start one of 2 (two)."), "{}", ensemble.why("b"));
+    assert!(ensemble.why("b").contains("retired, delete it with `mqadmin cleanBrokerMetadata`"));
     assert_eq!(ensemble.problems(), [1, 0, 0, 0]);
 
     ensemble.decide(replica_up(2, "two"));
