@@ -163,7 +163,8 @@ pub(crate) async fn page(State(shared): State<Shared>) -> Response {
 /// Writes all metrics.
 pub(crate) fn write(page: &mut MetricsPage, shared: &Shared) {
     let status = shared.handle.status();
-    let traffic = shared.handle.traffic();
+    let mut traffic = shared.handle.traffic();
+    traffic.retain(|peer, _| status.members.iter().any(|member| member.id == *peer));
     member::server(page, shared, &status);
     member::alarms(page, shared);
     store::tables(page, shared);

@@ -55,6 +55,10 @@ async fn a_dead_member_is_replaced_and_the_leader_itself_removed() {
     load.advance(WRITES).await.unwrap();
     let stay = [leader.as_str(), others[1], "m5"];
     wait_for_standings(&ensemble, &stay.map(|name| (name, "voter")));
+    wait_until("the end of the removed members' series", || {
+        let page = admin::get(&ensemble.member(&leader).admin, "/metrics/etcd").unwrap().1;
+        page.lines().filter(|line| line.starts_with("etcd_network_peer_sent_bytes_total{")).count() == 2
+    });
 
     let promised = load.stop().await.unwrap();
     for name in stay {
