@@ -219,18 +219,8 @@ const METRICS_SETTINGS: [Setting; 8] = [
 ];
 
 /// Hosts of ACLs. Clients come from 127.0.0.1.
-const HOSTS: [&str; 10] = [
-    "*",
-    "*",
-    "*",
-    "::ffff:127.0.0.0/104",
-    "127.0.0.0/8",
-    "127.000.0.1/32",
-    "10.0.0.0/8",
-    "::/0",
-    "127.0.0.1/33",
-    "a/b",
-];
+const HOSTS: [&str; 9] =
+    ["*", "*", "::ffff:127.0.0.0/104", "127.0.0.0/8", "127.000.0.1/32", "10.0.0.0/8", "::/0", "127.0.0.1/33", "a/b"];
 
 /// Features, with levels around those that exist.
 const FEATURES: [(&str, &[i16]); 7] = [
