@@ -32,7 +32,7 @@ jobs:
             target/tools/commits
             target/tools/training
           key: long-runs-
-      - run: apt-get install --yes --no-install-recommends build-essential debhelper help2man skopeo systemd umoci
+      - run: apt-get install --yes --no-install-recommends build-essential debhelper docker-compose docker.io help2man podman skopeo systemd umoci
       - run: cargo xtask release
       - run: cargo xtask manual
       - uses: actions/upload-artifact@v4

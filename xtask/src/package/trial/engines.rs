@@ -9,6 +9,7 @@ use test_kit::{MemberProcess, Wait};
 
 use super::{FOLDER, script};
 use crate::long::must_succeed;
+use crate::machine::require_packages;
 use crate::package::{image, output, read};
 use crate::screen::say;
 
@@ -31,6 +32,7 @@ const ENGINES: [Engine; 2] = [
 ];
 
 pub(super) fn run(root: &Path) -> anyhow::Result<()> {
+    require_packages(&["docker-compose", "docker.io", "podman"])?;
     let manual = read(root.join(PAGE))?;
     let blocks: Vec<&str> = manual.split(MARK).skip(1).filter_map(|rest| rest.split("\n```").next()).collect();
     let [load, start] = blocks[..] else { bail!("{PAGE} has other steps: {blocks:?}") };

@@ -53,7 +53,7 @@ pub(super) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     let release = root.join(RELEASE);
     ensure!(release.join(CHECKSUMS).exists(), "there is no package yet: run `cargo xtask package release`, or `deb`");
-    require_packages(&["docker-compose", "docker.io", "podman", "skopeo", "systemd", "umoci"])?;
+    require_packages(&["skopeo", "systemd", "umoci"])?;
     must_succeed(Command::new("sha256sum").args(["--check", "--strict", CHECKSUMS]).current_dir(&release))?;
     if release.join(CHART).exists() {
         chart(root, &release.join(CHART))?;
