@@ -445,6 +445,7 @@ pub(super) const COMMON_PATHS: &[&str] = &[
 
 /// Prefixes of the files for which `.ci/run` is enough, unless a suite lists them.
 pub(super) const CI_PATHS: &[&str] = &[
+    ".dockerignore",
     ".ci/",
     ".github/",
     ".gitignore",
