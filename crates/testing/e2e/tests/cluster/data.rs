@@ -281,12 +281,13 @@ async fn a_key_that_fits_no_transaction_is_named_and_the_others_come_back() {
 
     let error = refusal(&ensemble, &line);
     assert!(error.contains("because they are too large: 1 (b)"), "{error}");
+    std::fs::remove_file(crate::undo::saved_file(&error)).expect("the file with its value stays");
     assert_eq!(data(&ensemble, "ls etcd"), "a\nc\n");
     ensemble.stop().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_last_write_is_compacted_needs_a_backup() {
+async fn a_value_that_was_compacted_and_then_overwritten_needs_a_backup() {
     let ensemble = Ensemble::start_with(1, &["limits.history_revisions=100"]).unwrap();
     let client = connect_zookeeper(&ensemble.zookeeper()).await.unwrap();
     for path in ["/old", "/busy"] {
@@ -298,6 +299,7 @@ async fn a_node_whose_last_write_is_compacted_needs_a_backup() {
     }
     wait_until("a compaction", || data(&ensemble, "history zookeeper/busy").lines().count() < 200);
     let moment = revision(&ensemble.members()[0]);
+    client.set_data("/old", b"newer", None).await.unwrap();
     client.delete("/old", None).await.unwrap();
 
     let gone = refusal(&ensemble, &format!("restore zookeeper/old --at {moment} --yes"));

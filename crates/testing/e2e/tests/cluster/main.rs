@@ -68,6 +68,7 @@ mod strangers;
 mod systemd;
 mod translated;
 mod tutorials;
+mod undo;
 mod why;
 mod zookeeper;
 mod zookeeper_data;

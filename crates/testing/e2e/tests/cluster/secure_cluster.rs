@@ -5,6 +5,7 @@ mod certificates;
 mod growth;
 mod operators;
 mod recovery;
+mod undo;
 
 use conclave_e2e::process::CommandOutput;
 use conclave_e2e::{kafka, rocketmq_jars, tool};
@@ -91,6 +92,8 @@ fn the_first_pages_lead_to_a_secure_cluster() {
     zookeeper_applies_access_lists(&machines);
     kafka_checks_passwords(&machines);
     nacos_applies_permissions(&machines);
+    undo::one_command_of_the_operator_undoes_a_delete(&machines);
+    undo::a_user_of_nacos_needs_only_the_ca(&machines);
     an_emptied_file_of_users_opens_no_port(&machines);
     // The restore restarts the members, which then read this key.
     configure_the_super_digest(&machines, &printed);

@@ -4,9 +4,12 @@
 //! What is written is there, a watch by kubectl sees it, and the API server never lists its storage again: that is what it
 //! does once a watch on etcd has ended, and in a large cluster every kubelet and controller then lists again, too.
 //!
+//! Then the manual's recipe brings back a deleted namespace ([`undo`]).
+//!
 //! The last step is [`lists`]. `--lists N` runs it alone, on one member and without the controllers.
 
 mod lists;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -90,9 +93,10 @@ fn all_steps(programs: PathBuf) -> anyhow::Result<()> {
     say(&format!("{first} was alone for {ALONE:?}, then a write was accepted and seen"))?;
     let since = cluster.caches_begun()? - begun;
     ensure!(since == 0, "the API server listed its storage {since} times again, because its watches had ended");
+    drop(watch);
+    undo::run(&cluster, &ensemble)?;
     cluster.call(&["delete", "namespace", "trial"])?;
     say("the namespace is deleted with all that was in it")?;
-    drop(watch);
     lists::run(&cluster, &ensemble.etcd(), LISTS)?;
     drop(cluster);
     ensemble.stop()
