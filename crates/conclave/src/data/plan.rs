@@ -26,6 +26,8 @@ const ITEM_BYTES: usize = 160;
 const REQUEST_FRAME_BYTES: usize = 4096;
 /// The names of each effect that the plan shows.
 const NAMES_MAX: usize = 20;
+/// A full quota refuses each item as too large, so a run stops after this many refusals in a row.
+const REFUSALS_MAX: usize = 20;
 /// The bytes of a value that the plan shows, and those of them before the first difference.
 const EXCERPT_BYTES: usize = 40;
 const CONTEXT_BYTES: usize = 12;
@@ -120,7 +122,7 @@ pub(super) fn apply(
     ensure!(
         too_large.is_empty(),
         "items that are left out, because they are too large: {} ({}). Your role may send {body_bytes} bytes in a request, and \
-         the protocol's own limit applies too{kept}",
+         the protocol's own limit and the quota apply too{kept}",
         too_large.len(),
         names.join(", ")
     );
@@ -281,14 +283,17 @@ fn write(
 ) -> anyhow::Result<Written> {
     let mut total = Written::default();
     let mut progress = Progress { total: items.len(), shown: None };
+    let mut refusals = 0;
     let mut rest = items;
     while let [first, others @ ..] = rest {
         match client.ask(Operation::Restore { items: first_batch(rest.iter().copied(), body_bytes) }) {
             Ok(Written { restored, kept }) => {
                 total = Written { restored: total.restored + restored, kept: total.kept + kept };
                 rest = rest.get(restored + kept..).unwrap_or_default();
+                refusals = 0;
             }
-            Err(error) if error.is::<TooLarge>() => {
+            Err(error) if error.is::<TooLarge>() && refusals < REFUSALS_MAX => {
+                refusals += 1;
                 too_large.push(first.name.clone());
                 rest = others;
             }
